@@ -5,6 +5,7 @@ from pathlib import Path
 
 from tests.compatibility import template_variables
 from tests.compatibility.library_names import documented_names, library_names
+from tests.compatibility.module_pins import documented_modules
 from tests.compatibility.pins import add_pins
 from tests.compatibility.surface import SURFACES
 from tests.machineconfig import golden
@@ -15,6 +16,7 @@ def main() -> None:
     """Pin new public names, write the golden files that changed, and delete those of removed nodes."""
     add_pins("python_names", library_names())
     add_pins("python_exports", documented_names())
+    add_pins("python_modules", documented_modules())
     for kind, names in {**SURFACES, "template_variables": template_variables.variables}.items():
         add_pins(kind, names())
     for folder, texts in {**golden.everything(), kubeadm.FOLDER: kubeadm.generate()}.items():

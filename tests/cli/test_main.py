@@ -2,13 +2,13 @@ import argparse
 import re
 import subprocess
 import sys
-from importlib.metadata import version
 from pathlib import Path
 
 import pytest
 
 from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
 from talos_stacks.cli.main import _parse_arguments, parser
+from tests.checkout import VERSION
 from tests.cli.support import ROOT, Run
 from tests.versions import CONTRACT
 
@@ -104,7 +104,7 @@ def test_help_of_the_pulumi_alias_lists_its_own_commands_and_pulumis() -> None:
 
 
 def test_version_prints_the_installed_version(run: Run) -> None:
-    assert run("--version") == (0, f"talos-stacks {version('talos-stacks')}\n", "")
+    assert run("--version") == (0, f"talos-stacks {VERSION}\n", "")
 
 
 def test_every_option_has_help() -> None:

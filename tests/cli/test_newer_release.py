@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from importlib.metadata import version
 
 import pytest
 
@@ -12,9 +11,10 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.project import release
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.release import WRITTEN_BY
+from tests.checkout import VERSION
 from tests.docs.outputs import assert_documented
 
-ADVICE = f"9.0.0, but this is {version('talos-stacks')}; install 9.0.0 or newer, and then run `talos-stacks update`"
+ADVICE = f"9.0.0, but this is {VERSION}; install 9.0.0 or newer, and then run `talos-stacks update`"
 
 
 def unwrapped(text):

@@ -17,7 +17,7 @@ from talos_stacks.deprecated.shims import SHIMS
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.checkout import ROOT
 from tests.compatibility.library_names import documented_names, library_names
-from tests.compatibility.module_pins import RELEASED_COMMIT, released_modules
+from tests.compatibility.module_pins import FULLY_PINNED, documented_modules, modules_in, promised_modules
 from tests.compatibility.pins import pinned
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")]
@@ -79,10 +79,19 @@ def test_pinned_modules_import():
         assert find_spec(name) if name.endswith("__main__") else import_module(name)
 
 
-def test_module_pins_are_those_of_the_released_commit():
-    if subprocess.run(["git", "cat-file", "-e", RELEASED_COMMIT], cwd=ROOT, capture_output=True).returncode:
+def test_modules_that_earlier_releases_promised_stay_pinned():
+    if subprocess.run(["git", "cat-file", "-e", FULLY_PINNED], cwd=ROOT, capture_output=True).returncode:
         pytest.skip("needs the full Git history")
-    assert pinned("python_modules") == released_modules(), "run `python -m tests.compatibility.module_pins`"
+    assert promised_modules() - pinned("python_modules") == set(), "never delete a pin"
+
+
+def test_modules_that_the_manual_names_are_pinned():
+    assert documented_modules() - pinned("python_modules") == set(), "run `make golden`"
+
+
+def test_dotted_name_stands_for_its_module():
+    text = "`talos_stacks.program()`, talos_stacks.health.quorum. See `talos_stacks.components.cluster.Cluster`"
+    assert list(modules_in(text)) == ["talos_stacks", "talos_stacks.health.quorum", "talos_stacks.components.cluster"]
 
 
 def test_new_library_names_are_pinned():

@@ -17,6 +17,7 @@ from tests.compatibility.releases import (
     FORMAT_6,
     FORMAT_7,
     FORMAT_8,
+    FORMAT_9,
     unpack,
 )
 
@@ -25,9 +26,9 @@ pytestmark = pytest.mark.slow
 EXAMPLES = ("homelab", "lab", "openstack", "prod", "staging", "takeover")
 STACKS = [
     *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),
-    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8), EXAMPLES),
-    *product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8), ("racks",)),
-    *product((FORMAT_6, FORMAT_7, FORMAT_8), ("hosts",)),
+    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9), EXAMPLES),
+    *product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9), ("racks",)),
+    *product((FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9), ("hosts",)),
 ]
 
 
@@ -56,7 +57,7 @@ def test_machine_configs_are_unchanged(release, stack, tmp_path):
     assert_renders_released_configs(unpack(release, tmp_path) / "project", stack)
 
 
-@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8])
+@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9])
 def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_update(release, tmp_path):
     project = unpack(release, tmp_path) / "new"
     assert_renders_released_configs(project, "mine")

@@ -1,6 +1,6 @@
 """The program takes over the stacks of every release, and replaces, deletes and reboots nothing.
 
-The unmarked cases open one state of each earlier format, and update a running cluster of the newest.
+The unmarked cases open one state of most earlier formats, and update a running cluster of the newest.
 """
 
 import json
@@ -19,6 +19,7 @@ from tests.compatibility.releases import (
     FORMAT_6,
     FORMAT_7,
     FORMAT_8,
+    FORMAT_9,
     RELEASES,
     unpack,
 )
@@ -136,9 +137,10 @@ def test_format_3_previews_without_changes(stack, open_stack):
         exhaustive(FORMAT_5, "homelab"),
         (FORMAT_6, "hosts"),
         (FORMAT_7, "hosts"),
-        (FORMAT_8, "hosts"),
-        (FORMAT_8, "staging"),
-        exhaustive(FORMAT_8, "openstack"),
+        *(exhaustive(FORMAT_8, stack) for stack in ("hosts", "openstack", "staging")),
+        (FORMAT_9, "hosts"),
+        (FORMAT_9, "staging"),
+        exhaustive(FORMAT_9, "openstack"),
         *(exhaustive(*case) for case in product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7), ("openstack", "staging"))),
     ],
 )
@@ -147,7 +149,7 @@ def test_later_formats_preview_without_changes(release, stack, open_stack):
     assert changed_resources(lab) == []
 
 
-@pytest.mark.parametrize("release", [FORMAT_5, FORMAT_6, *map(exhaustive, (FORMAT_4, FORMAT_7, FORMAT_8))])
+@pytest.mark.parametrize("release", [FORMAT_5, FORMAT_6, *map(exhaustive, (FORMAT_4, FORMAT_7, FORMAT_8, FORMAT_9))])
 def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(release, open_stack):
     lab, _ = open_stack(release, "racks")
     assert preview(lab) == []

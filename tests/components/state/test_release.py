@@ -1,7 +1,6 @@
 """The program stores its release, and stops at the state or the project of a newer one."""
 
 import json
-from importlib.metadata import version
 from unittest.mock import Mock
 
 import pulumi
@@ -13,6 +12,7 @@ from talos_stacks.components.state.previous import PreviousState
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, tokens, urn_type
 from talos_stacks.pulumi_state.release import WRITTEN_BY
 from talos_stacks.releases.versions import read_contract
+from tests.checkout import VERSION
 from tests.components.mocked import RecordingMonitor, requests, run_program, standard_program
 from tests.examples import lab_cluster
 from tests.topology.samples import staging
@@ -45,14 +45,14 @@ def test_cluster_stores_its_release_and_a_contract_that_stops_earlier_releases()
     deployed = DeployedCluster.of(
         StateIndex(component(kind, values) for kind, values in outputs.items() if not kind.endswith("Cluster"))
     )
-    assert deployed.written_by == (version("talos-stacks"),)
+    assert deployed.written_by == (VERSION,)
     assert deployed.contract == cluster["versions"]["contract"]
     assert read_contract(outputs[tokens.BRING_UP]["contract"]) < read_contract("v1.0")
 
 
 def test_foundation_stores_its_release():
     outputs = stored_outputs({"foundation": staging()}, preview=True)
-    assert outputs[tokens.FOUNDATION] == {WRITTEN_BY: version("talos-stacks")}
+    assert outputs[tokens.FOUNDATION] == {WRITTEN_BY: VERSION}
 
 
 @pytest.mark.parametrize("kind", [tokens.MACHINE_SECRETS, tokens.FOUNDATION])

@@ -6,7 +6,6 @@ import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -16,7 +15,7 @@ from talos_stacks.simulator import control
 from talos_stacks.simulator.faults import EVERY
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.networking import namespace
-from tests.checkout import ROOT
+from tests.checkout import ROOT, VERSION
 from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 
@@ -252,7 +251,7 @@ def test_new_node_gets_a_machine_before_pulumi_runs(lab: Lab) -> None:
 
 def test_version_flag_prints_the_package_version(lab: Lab) -> None:
     result = lab("--version")
-    assert (result.returncode, result.stdout) == (0, f"talos-stacks-lab {version('talos-stacks')}\n")
+    assert (result.returncode, result.stdout) == (0, f"talos-stacks-lab {VERSION}\n")
 
 
 def test_advice_from_a_lab_runs_in_the_lab_wherever_it_is_pasted(lab: Lab) -> None:
@@ -278,8 +277,7 @@ def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
     for arguments in (("run", "trial", "--", str(script)), ("shell", "trial")):
         result = lab(*arguments, PATH=os.defpath, SHELL=str(script))
         assert result.returncode == 0, result.stderr
-        release = version("talos-stacks")
-        assert f"talos-stacks {release}\ntalos-stacks-lab {release}\nMake a stack usable again" in result.stdout
+        assert f"talos-stacks {VERSION}\ntalos-stacks-lab {VERSION}\nMake a stack usable again" in result.stdout
         assert "\nusage: talos-stacks pulumi recover " in result.stdout
 
 
