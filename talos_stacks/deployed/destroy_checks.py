@@ -180,6 +180,19 @@ def _removal_command(stack: PulumiStack) -> str:
     return f"`talos-stacks pulumi stack rm {stack.name} --force --preserve-config`"
 
 
+def describe_way_out(stack: PulumiStack) -> str:
+    """Return the sentence that says how to end a cluster whose machines will never answer."""
+    return f"If the machines are really gone, forget the stack with {_removal_command(stack)}"
+
+
+def is_bare_metal(topology: Topology | None, resources: StateIndex) -> bool:
+    """Return whether only a reset ends the nodes, because a destroy deletes no machines."""
+    if resources.machines:
+        return False
+    is_deployed_so = resources.only(tokens.BARE_METAL_PLATFORM) is not None
+    return is_deployed_so or topology is None or topology.platform.kind == "bare-metal"
+
+
 def require_reachable_nodes(
     stack: PulumiStack,
     topology: Topology | None,
@@ -191,11 +204,11 @@ def require_reachable_nodes(
 
     A bare-metal node that cannot be reset keeps running, and the destroy deletes the secrets that manage it.
     """
-    if resources.machines or (topology and topology.platform.kind != "bare-metal"):
+    if not is_bare_metal(topology, resources):
         return []
     nodes = [NodeRef(name, str(address)) for name, address in sorted(deployed.locations.items())]
     ports = asyncio.run(probe_routes(nodes, topology, lambda: _credentials(resources)))
-    if_gone = f"If the machines are really gone, forget the stack with {_removal_command(stack)}"
+    if_gone = describe_way_out(stack)
     if cut_off := [node for node in nodes if ports[node.name] in (PortState.UNROUTABLE, PortState.BLOCKED)]:
         problem = describe_missing_route(cut_off, "resetting all nodes at once")
         raise PulumiError(f"{problem}\n{if_gone}" if cut_off == nodes else problem)
@@ -204,7 +217,7 @@ def require_reachable_nodes(
     if not silent:
         return answering
     names = join_names(map(label, silent), limit=5)
-    # An interrupted destroy has deleted the configs from the state before it reset the first node.
+    # Without configs, nothing was configured, or a destroy has begun. `require_resets` tells these apart.
     if not answering and deployed.nodes:
         raise PulumiError(
             f"nothing was destroyed, because no node answers: {names}. The cluster may still run, and nobody could"

@@ -8,11 +8,12 @@ pkg/resource/deploy/step_generator.go). Deleting a node's machine always include
 import asyncio
 import contextlib
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 
 from talos_stacks.deployed import destroy_checks
+from talos_stacks.deployed.destroy_resets import require_resets
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -79,6 +80,8 @@ class CheckedDestroy:
     warnings: Sequence[str]
     answering: Sequence[str]
     """The bare-metal nodes that have answered the check."""
+    environment: Mapping[str, str] = field(default_factory=dict)
+    """The variables that `talos-stacks destroy` would set for the resets."""
 
 
 def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
@@ -156,14 +159,16 @@ def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
     if topology:
         use_routes(topology)
     warnings += _check_machines(stack, topology, resources)
-    answering = destroy_checks.require_reachable_nodes(stack, topology, resources, deployed, warnings.append)
+    resets = require_resets(stack, topology, resources, deployed, warnings.append)
     ports = SharedPorts()
     if topology and (gateway := port_forwards.gateway_type(topology)):
         secret = port_forwards.configured_secret(stack, gateway)
         # This may be the preview, so it only tries the credential.
         asyncio.run(port_forwards.open_since(topology, {gateway.secret_name: secret}, resources))
         ports = SharedPorts(partial(PortKeeper.open, engine, cluster, secret, is_update=False))
-    return CheckedDestroy(destroy_checks.expected_machines(resources, deployed), ports, warnings, answering)
+    resets.record(stack, warnings.append)
+    roster = destroy_checks.expected_machines(resources, deployed)
+    return CheckedDestroy(roster, ports, warnings, resets.answering, resets.environment)
 
 
 def _check_machines(stack: PulumiStack, topology: Topology | None, resources: StateIndex) -> list[str]:

@@ -54,6 +54,9 @@ class MemoryPulumi:
         """The stderr of each command that fails."""
         self.before = {}
         """For a command, what happens just before each of its next runs."""
+        self.steps = {}
+        """For a command that changes resources, a function that takes its launch, and returns an error or None."""
+        self.tags = {}
         self.previews = 0
         self.writes = []
         """The launches that change the state or a resource."""
@@ -92,9 +95,7 @@ class MemoryPulumi:
             return subprocess.CompletedProcess(launch.command, 255, "", str(error))
 
     def _answer(self, launch, stdin):
-        if file := launch.environment.get(INPUTS_REPORT):
-            with patch.dict(os.environ, {INPUTS_REPORT: file}):
-                send(self.report)
+        self._send_report(launch)
         match launch.command[1:]:
             case ["version"]:
                 return "v3.274.1"
@@ -106,7 +107,9 @@ class MemoryPulumi:
                 return json.dumps([{"name": name} for name in self.other_stacks])
             case ["stack", "export", *_]:
                 return json.dumps({"deployment": self._load()})
-            case ["stack", "tag", "get", *_] | ["stack", "--show-name", *_]:
+            case ["stack", "tag", "get", name, *_]:
+                return self._tag(name)
+            case ["stack", "--show-name", *_]:
                 self._load()
                 return ""
             case ["preview", *flags]:
@@ -116,7 +119,23 @@ class MemoryPulumi:
                 return json.dumps(self.preview)
         self._write(launch.command[1:], stdin)
         self.writes.append(launch)
+        self._take_steps(launch)
         return ""
+
+    def _send_report(self, launch):
+        if file := launch.environment.get(INPUTS_REPORT):
+            with patch.dict(os.environ, {INPUTS_REPORT: file}):
+                send(self.report)
+
+    def _take_steps(self, launch):
+        if _name(launch) in self.steps and (error := self.steps[_name(launch)](launch)):
+            raise _CommandError(error)
+
+    def _tag(self, name):
+        self._load()
+        if name not in self.tags:
+            raise _CommandError(f"error: stack tag '{name}' not found for stack 'trial'")
+        return f"{self.tags[name]}\n"
 
     def _write(self, arguments, stdin):
         match arguments:
@@ -125,8 +144,7 @@ class MemoryPulumi:
             case ["config", "rm", key, *_]:
                 del self.config[key]
             case ["cancel", *_]:
-                for file in self.locks:
-                    file.unlink()
+                self._unlock()
             case ["stack", "init", *_]:
                 self._take_lock()
                 assert self.state == MISSING
@@ -139,8 +157,10 @@ class MemoryPulumi:
                 self._clear_pending(flags)
             case ["up" | "refresh" | "destroy", *_] | ["state", "unprotect", *_]:
                 self._take_lock()
-            case ["stack", "tag", "set" | "rm", *_]:
-                pass
+            case ["stack", "tag", "set", name, value, *_]:
+                self.tags[name] = value
+            case ["stack", "tag", "rm", name, *_]:
+                self.tags.pop(name, None)
             case _:
                 raise AssertionError(f"unexpected command: pulumi {arguments}")
 
@@ -158,6 +178,10 @@ class MemoryPulumi:
         if isinstance(self.state, str):
             raise _CommandError(self.state)
         return self.state
+
+    def _unlock(self):
+        for file in self.locks:
+            file.unlink()
 
     def _take_lock(self):
         line = "  {}: created by {username}@{hostname} (pid {pid}) at {timestamp}"

@@ -2,6 +2,7 @@
 
 import argparse
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed import backend, pulumi, state
@@ -17,9 +18,10 @@ from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed import destroy_checks
+from talos_stacks.deployed.destroy_resets import require_resets
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX
-from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER, DESTROY
+from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
@@ -30,9 +32,10 @@ first.
 
 The nodes are reset without a drain and without a check of etcd's quorum. Bare-metal nodes return to maintenance
 mode, or power off if the stack file says so. Unreachable nodes, and machines that are not the nodes in the state,
-are listed and left as they are. On bare metal, nothing is destroyed if no node answers, or if this host has no
-route to one of them. On Proxmox VE, nothing is destroyed if another guest has the ID of a node's VM, or
-if that cannot be checked. No node is reset unless the platform accepts the stack's credential for the deletion.
+are listed and left as they are. On bare metal, the secrets are kept until a control plane node is reset, and
+nothing is destroyed if this host has no route to a node. On Proxmox VE, nothing is destroyed if another guest has
+the ID of a node's VM, or if that cannot be checked. No node is reset unless the platform accepts the stack's
+credential for the deletion.
 
 Without --yes, you must type the stack's name. After a failure or an interruption, run the same command again
 to resume.
@@ -79,7 +82,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     outage = destroy_checks.require_removable(
         target, topology, resources, warn=_warn, may_be_unchecked=options.delete_unchecked_vms
     )
-    answering = destroy_checks.require_reachable_nodes(target, topology, resources, deployed, _warn)
+    resets = require_resets(target, topology, resources, deployed, _warn)
     effects += [f"{WARNING_PREFIX}{caution}" for caution in outage.cautions]
     if topology and resources.machines:
         effects += describe_leftovers(stack, exported)
@@ -93,16 +96,18 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         for warning in destroy_checks.require_access(target, resources, may_be_unchecked=options.delete_unchecked_vms):
             _warn(warning)
         destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
-        destroy_checks.require_reachable_nodes(target, topology, resources, deployed, warn=lambda _: None)
+        still_expected = require_resets(target, topology, resources, deployed, warn=lambda _: None)
+        resets = replace(still_expected, answering=sorted({*resets.answering, *still_expected.answering}))
     require_unused_foundation(stack.name, resources)
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)
+    resets.record(target, _warn)
     if protected := state.protected_urns(resources):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
     environment = {
         DESTROY: stack.name,
         DEPLOYED_ROSTER: destroy_checks.expected_machines(resources, deployed).text,
-        ANSWERING_NODES: " ".join(answering),
+        **resets.environment,
     }
     _remove_nodes_first(stack, topology, resources, environment)
     pulumi.run(stack, "destroy", "--exclude-protected", *_UNATTENDED, environment=environment)

@@ -49,10 +49,13 @@ _SILENT_MACHINE = (
 )
 _SILENT_IN_DESTROY = (
     "no longer answers, so it may still have its data, and the cluster's secrets were kept. Check your network or VPN,"
-    " and run the command again only when the machine answers or is powered off"
+    " and run the command again when the machine answers. Once a control plane node is reset, a later run gives up"
+    " the machines that stay silent"
 )
 _NOT_ERASED = "no reset was observed, so a machine that returns may still have its data and its machine config"
 _one_at_a_time = asyncio.Lock()
+ResetListener = Callable[[bool], Awaitable[None]]
+"""Gets True once a machine has accepted its reset or is in maintenance mode, and False whenever it is found running."""
 
 
 def dead_after(timeout: float) -> float:
@@ -61,7 +64,12 @@ def dead_after(timeout: float) -> float:
 
 
 async def remove_node(
-    membership: Membership, credentials: Credentials, report: Report, *, may_be_dead: bool = True
+    membership: Membership,
+    credentials: Credentials,
+    report: Report,
+    *,
+    may_be_dead: bool = True,
+    on_reset: ResetListener | None = None,
 ) -> Erasure:
     """Remove the node, or resume its removal. Raises OperationError.
 
@@ -72,9 +80,12 @@ async def remove_node(
         may_be_dead = False
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials, wait_options)
+        removal = _Removal(
+            membership, client_pool, wait_options, alone=alone, may_be_dead=may_be_dead, on_reset=on_reset
+        )
         async with contextlib.nullcontext() if alone else _one_at_a_time:
             try:
-                return await _Removal(membership, client_pool, wait_options, alone=alone, may_be_dead=may_be_dead).run()
+                return await removal.run()
             except WrongMachineError as error:
                 if not alone:
                     raise
@@ -148,6 +159,7 @@ class _Removal:
         *,
         alone: bool,
         may_be_dead: bool,
+        on_reset: ResetListener | None = None,
     ) -> None:
         self._membership = membership
         self._machine = membership.machine
@@ -155,6 +167,7 @@ class _Removal:
         self._wait_options = wait_options
         self._alone = alone
         self._may_be_dead = may_be_dead
+        self._on_reset = on_reset
         self._retires = self._machine.name in membership.retiring
         successor = None if self._retires else self._machine
         self._outage = NodeOutage(membership, client_pool, wait_options, successor=successor)
@@ -181,6 +194,7 @@ class _Removal:
                 observed = await self._observe()
                 if observed.state is RemovalState.RUNNING:
                     await require_identity(self._client_pool, self._machine)
+                    await self._report_reset(False)
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
                     break
@@ -193,12 +207,17 @@ class _Removal:
         if self._retires and not self._alone:
             await self._wait_for_recovery()
         if observed.state is RemovalState.MAINTENANCE:
+            await self._report_reset(True)
             return Erasure.SEEN
         if self._is_reset_accepted:
             return Erasure.ACCEPTED
         if self._is_gone:
             self._wait_options.report(progress.notice(self._machine, _NOT_ERASED))
         return Erasure.NOT_SEEN
+
+    async def _report_reset(self, is_reset: bool) -> None:
+        if self._on_reset:
+            await self._on_reset(is_reset)
 
     async def _wait_for_recovery(self) -> None:
         try:
@@ -363,6 +382,7 @@ class _Removal:
             else:
                 await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
             self._is_reset_accepted = True
+            await self._report_reset(True)
 
         async def wait_for_start() -> None:
             await self._wait_for(

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from pulumi.provider.experimental.provider import (
     CheckFailure,
@@ -30,7 +30,7 @@ from pulumi.provider.experimental.provider import (
 )
 
 from talos_stacks.health.workload.spec import HealthChecks
-from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER, DESTROY
+from talos_stacks.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
 from talos_stacks.lifecycle.provider.inputs import REPEAT
@@ -42,6 +42,9 @@ from talos_stacks.machine_identity import Roster
 from talos_stacks.masking import add_credentials, add_secrets
 from talos_stacks.pulumi_cli.invocation import UNKNOWN_COMMAND, invocations
 from talos_stacks.pulumi_state import tokens, urn_name, urn_type
+
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 
 T = TypeVar("T")
 _CREDENTIALS = ("ca", "crt", "key")
@@ -76,6 +79,8 @@ class Plugin(Provider):
         self._running: set[asyncio.Task[Any]] = set()
         self._open_ports: Callable[[], AbstractAsyncContextManager[None]] = nullcontext
         self._require_own_vm: Callable[[str], Awaitable[None]] | None = None
+        self._reset_variables: Mapping[str, str] = os.environ
+        self._reset_guard: ResetGuard | None = None
 
     async def check_config(self, request: CheckRequest) -> CheckResponse:
         """Accept the configuration unchanged."""
@@ -114,6 +119,7 @@ class Plugin(Provider):
             await self._log.warn(urn, warning)
         os.environ[DESTROY] = stack_of(urn)
         os.environ[ANSWERING_NODES] = " ".join(checked.answering)
+        self._reset_variables = checked.environment
         self._roster = checked.roster
         self._open_ports = checked.ports.opened
 
@@ -195,6 +201,11 @@ class Plugin(Provider):
 
     async def _delete(self, urn: str, state: Mapping[str, Any]) -> None:
         is_membership = urn_type(urn) == tokens.MEMBERSHIP
+        if is_membership and CONTROL_PLANES_TO_RESET in self._reset_variables and self._reset_guard is None:
+            from talos_stacks.deployed.destroy_record import write_from_provider  # these are slow to import
+            from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
+
+            self._reset_guard = ResetGuard(self._reset_variables, partial(write_from_provider, stack_of(urn)))
         async with self._open_ports() if is_membership else nullcontext():
             await resource_of(urn).delete(state, self._call(urn))
         if is_membership and self._require_own_vm:
@@ -236,6 +247,7 @@ class Plugin(Provider):
             roster=self._roster,
             stack=stack_of(urn),
             warned=self._warned,
+            reset_guard=self._reset_guard,
         )
 
     def _load_credentials(self) -> Any:

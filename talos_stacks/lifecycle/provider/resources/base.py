@@ -11,6 +11,7 @@ from talos_stacks.machine_identity import Roster
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos import Credentials  # slow to import, and a preview does not need it
+    from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 
 Values = Mapping[str, Any]
 """Properties as plain Python values. ``provider.unknown.UNKNOWN`` marks a value that is unknown in a preview."""
@@ -30,6 +31,7 @@ class Call:
         roster: What the current update, or the command that started it, expects of the machines.
         stack: The name of the resource's stack.
         warned: The nodes that this refresh has already reported as not refreshed.
+        reset_guard: What removes the nodes in the destroy of a bare-metal cluster.
     """
 
     identity: Callable[[], "Credentials"]
@@ -41,6 +43,7 @@ class Call:
     roster: Roster = field(default_factory=Roster)
     stack: str = ""
     warned: set[str] = field(default_factory=set)
+    reset_guard: "ResetGuard | None" = None
 
     @property
     def credentials(self) -> "Credentials":

@@ -81,6 +81,8 @@ class MembershipResource(Resource):
             await remove_old_name(membership, call.credentials, call.report)
         elif not may_erase(erasure_key(tokens.MEMBERSHIP, name, membership.machine.address)):
             raise OperationError(describe_unconfirmed(f"{name} ({membership.machine.address})", "reset"))
+        elif call.reset_guard:
+            await call.reset_guard.remove(membership, call.credentials, call.report)
         elif name in self._retiring:
             async with self._retirements.slot(name, self._retiring, partial(is_up, membership, call.credentials)):
                 await remove_node(membership, call.credentials, call.report)
