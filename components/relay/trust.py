@@ -58,7 +58,7 @@ class NodeTrust:
 
     async def _is_unregistered(self, node: Node, credentials: Credentials) -> bool | None:
         from talos_stacks.health.unmet import Unknown
-        from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address  # not needed in a preview
+        from talos_stacks.lifecycle.node.open_records import nodes_by_address  # not needed in a preview
 
         nodes = await nodes_by_address([NodeRef.of(peer) for peer in self._topology.controlplanes], credentials)
         if isinstance(nodes, Unknown):

@@ -10,8 +10,7 @@ from talos_stacks.clients.talos import TalosError
 from talos_stacks.health.polling import retry_unknown
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection
-from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
+from talos_stacks.lifecycle.inspection.effects import GATED, Inspection
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.machineconfig.address_move import is_same_except_for_rules
@@ -20,9 +19,6 @@ from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
 from .context import RolloutContext
-
-_BEFORE_REJOINING = Inspection({SECURE_BOOT.name: [SECURE_BOOT_OFF]}, {})
-"""A node that was reset or replaced may have run without Secure Boot, which must not block its repair."""
 
 
 class EffectGate(EffectCheck):
@@ -38,7 +34,7 @@ class EffectGate(EffectCheck):
         """Note the faults that a node has before a change."""
         await super().record(node, is_new=is_new)
         if is_new and node.name in self._state.nodes:
-            self._before[node.name] = _BEFORE_REJOINING
+            self.record_unknown(node)
 
     async def reject_known_failure(self, node: Node, config: str) -> None:
         """Raise RunError if the node would get a change that has failed on another node. Call `record` first.

@@ -253,7 +253,6 @@ class Rollout:
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""
         await self._gates.effects.report()
-        await (await self.probe.leases()).finish(self._topology.nodes)
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
         node, migration = self._topology.node(args.name), self._topology.migration

@@ -9,6 +9,7 @@ from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import MemberOperation
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.once import Once
 from talos_stacks.topology import Node
@@ -38,11 +39,13 @@ class UpgradePreflight(RolloutPart):
         return await self._interrupted()
 
     async def _find_interrupted(self) -> list[str]:
-        from talos_stacks.lifecycle.talos_upgrade.interrupted import unfinished  # not needed in a preview
+        from talos_stacks.lifecycle.node.open_records import Work, read_open_records  # not needed in a preview
 
-        topology = self._topology
-        addresses = await unfinished([NodeRef.of(node) for node in topology.controlplanes], await self._credentials())
-        return [node.name for node in (*topology.nodes, *topology.retiring) if str(node.address) in addresses]
+        nodes = (*self._topology.nodes, *self._topology.retiring)
+        records = await read_open_records(nodes, self._topology.controlplanes, await self._credentials())
+        if isinstance(records, Unknown):  # They only lose their head start, and the end of the update looks again.
+            return []
+        return [node.name for node in nodes if node.name in records.names_with(Work.UPGRADE, Work.DRAIN)]
 
     async def _run(self) -> list[str]:
         topology, credentials = self._topology, await self._credentials()

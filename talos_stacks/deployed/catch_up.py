@@ -23,12 +23,11 @@ from talos_stacks.lifecycle.address_move.locate import Location, query_location
 from talos_stacks.lifecycle.address_move.spec import MANUAL
 from talos_stacks.lifecycle.node.annotations import Phase, marker_in
 from talos_stacks.lifecycle.node.early_config import MARK
-from talos_stacks.lifecycle.node.own_work import has_unfinished_step
+from talos_stacks.lifecycle.node.open_records import has_unfinished_step, nodes_by_address
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.difference import TalosUpgrade
-from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config
@@ -131,7 +130,7 @@ class _Search:
             return False
         if isinstance(kubernetes_nodes, Unknown):
             return self._state.nodes[name].is_controlplane
-        return has_unfinished_step(kubernetes_nodes, self._addresses(name))
+        return any(has_unfinished_step(kubernetes_nodes.get(address)) for address in self._addresses(name))
 
     async def query(self, names: Sequence[str]) -> None:
         """Query each node once."""

@@ -10,16 +10,21 @@ from talos_stacks.deployed.state import Ahead, DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck, describe_skipped_cordon_check
+from talos_stacks.lifecycle.rollout.outcome import NodesInState, OutcomeCheck
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
 from talos_stacks.topology import Topology
 
 
-def _report_unverified(report: Report, problem: str) -> None:
+def report_unverified(report: Report, problem: str) -> None:
     """Warn about what the end of an update could not check, and pass it on to the command's summary."""
     warn(report, f"not verified: {problem}")
     send(ProgramReport(unverified=[problem]))
+
+
+def _is_join(targets: Targets) -> bool:
+    """A new node has empty targets, because nothing of its first config can be undone."""
+    return not (targets.configs or targets.is_leaving)
 
 
 class UpdateRecord:
@@ -38,8 +43,11 @@ class UpdateRecord:
         state = self._state
         open_nodes = state.ahead.nodes | state.ahead.unchecked | self._held | self._no_longer_leaving | self.leaving
         targets = dict(state.begun.only(open_nodes).targets)
+        for name in self._changed_earlier - open_nodes:  # until an update finishes, however often this one fails
+            targets[name] = Targets() if _is_join(state.begun.targets[name]) else Targets([state.nodes[name].text])
         for name, config in self._configs.items():
             if name not in state.nodes:
+                targets.setdefault(name, Targets())
                 continue
             address = str(self._topology.node(name).address)
             if address != state.addresses[name]:
@@ -62,8 +70,11 @@ class UpdateRecord:
         """
         check = OutcomeCheck(self._topology, credentials, wait_options)
         await check.wait_for_members(self._no_longer_leaving - self._held)
-        for problem in await check.run(self._state.ahead.unchecked, uncordon):
-            _report_unverified(wait_options.report, problem)
+        changed = self._changed_earlier
+        joined = {name for name in changed if _is_join(self._state.begun.targets[name])}
+        known = NodesInState(changed, joined, self.leaving)
+        for problem in await check.run(self._state.ahead.unchecked, uncordon, known):
+            report_unverified(wait_options.report, problem)
         late = (await catch_up(self._expected_of_unchecked_nodes(), self._topology, credentials)).ahead
         if late.nodes:
             raise OperationError(
@@ -72,11 +83,18 @@ class UpdateRecord:
             )
         return late.unchecked | self._held
 
-    @staticmethod
-    async def finish_partial(report: Report, uncordon: Callable[[], Awaitable[bool]]) -> None:
-        """End an update with ``--target`` or ``--exclude``, which checks the nodes only for cordons."""
-        if not await uncordon():
-            _report_unverified(report, describe_skipped_cordon_check())
+    @property
+    def _changed_earlier(self) -> Set[str]:
+        """The nodes that have the config of an unfinished update. Pulumi has stored it even if their gates failed."""
+        begun, applied = self._state.begun, self._state.nodes
+        if not begun.is_unfinished:
+            return set()
+        return {
+            name
+            for name, targets in begun.targets.items()
+            if name in applied and name in self._configs
+            if _is_join(targets) or applied[name].text in targets.configs
+        }
 
     @property
     def _no_longer_leaving(self) -> Set[str]:

@@ -8,7 +8,7 @@ from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
-VERSION = 4
+VERSION = 5
 """A release that changes any class in the report increments this. A command rejects any other version."""
 
 
@@ -51,6 +51,25 @@ class FoundWork:
 
 
 @dataclass(frozen=True)
+class OpenRecord:
+    """Work on a node that was not seen to finish, as an annotation of a Node records it."""
+
+    node: str
+    kind: str
+    """The name of the annotation, without its prefix."""
+    cause: str
+    way_out: str
+    is_held: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.node}: {self.cause}; {self.way_out}"
+
+    def to_json(self) -> dict[str, str | bool]:
+        """Return the record as `status` and `preview` print it."""
+        return {"node": self.node, "kind": self.kind, "cause": self.cause, "hint": self.way_out, "held": self.is_held}
+
+
+@dataclass(frozen=True)
 class ProgramReport:
     """The results of a preview or an update. A program that fails has reported only what it knew by then."""
 
@@ -83,5 +102,7 @@ class ProgramReport:
     """Why nodes are not known to run their configs at the end of an update."""
     unrefreshed: Sequence[str] = ()
     """The names of the nodes, and descriptions of other things, that a refresh could not read. A warning says why."""
+    unfinished: Sequence[OpenRecord] = ()
+    """The records on the Nodes. Only a preview with a refresh reads them, and a warning describes each."""
     deviating: Sequence[str] = ()
     """The nodes whose drains or reboots may differ from the plan. A warning has told the user why."""

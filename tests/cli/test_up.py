@@ -6,6 +6,7 @@ import shutil
 import socket
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -18,6 +19,7 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import Disk, Machine, MachineChange
+from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -380,6 +382,18 @@ def test_plan_that_only_names_an_unreachable_node_ends_with_a_verdict(run, updat
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: summary)
     code, out, _ = run("up", "--refresh")
     assert (code, updates.options) == (0, []) and out.endswith("lab has nothing to apply, so no update ran.\n")
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_work_that_a_command_left_unfinished_is_not_passed_over(run, updates, fake_pulumi, monkeypatch, is_held):
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": []}))
+    record = OpenRecord("lab-worker-01", "workloads", "the shop is missing", "fix it", is_held)
+    module = "talos_stacks.cli.commands.up.stack_update"
+    monkeypatch.setattr(f"{module}.StackState", Mock())
+    monkeypatch.setattr(f"{module}.find_open_records", lambda *_: [record])
+    code, _, err = run("up")
+    assert (code, updates.options) == (int(not is_held), [])
+    assert is_held or ("the shop is missing" in err and "add --yes" in err)
 
 
 def test_unfinished_update_is_refreshed_and_not_passed_over(run: Run, updates: Updates, fake_pulumi: Path) -> None:

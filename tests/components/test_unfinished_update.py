@@ -9,12 +9,17 @@ import pytest
 from talos_stacks.components.relay.trust import may_find_running_nodes
 from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.update import unfinished_update
-from talos_stacks.components.update.unfinished_update import StoredUpdate, reject_obstacles, with_unfinished_work
+from talos_stacks.components.update.unfinished_update import (
+    StoredUpdate,
+    preview_open_records,
+    reject_obstacles,
+    with_unfinished_work,
+)
 
 from talos_stacks.deployed.state import Ahead, DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.internal_variables import OPEN_PORTS
-from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, Targets
 from talos_stacks.pulumi_state.release import WRITTEN_BY
@@ -22,6 +27,7 @@ from tests.components.mocked import requests
 from tests.deployed import unfinished
 from tests.deployed.unfinished import AUTHORITY, PLAN, TARGET, WORKER
 from tests.examples import lab_cluster
+from tests.memory_cluster.errors import HttpError
 from tests.pulumi_state.replacement import entry
 from tests.reports import reported, request_report
 from tests.versions import TALOS
@@ -102,7 +108,7 @@ async def test_preview_leaves_the_record_unknown(program):
     [
         (replace(STATE, is_bootstrapped=False), TOPOLOGY),
         (replace(STATE, nodes={}, rotated_talos_cas=()), TOPOLOGY),
-        (STATE, Mock(migration="kubeadm")),
+        (STATE, Mock(migration="kubeadm", nodes=(), members=TOPOLOGY.members, rollout=TOPOLOGY.rollout)),
     ],
     ids=["new cluster", "no control plane", "migration"],
 )
@@ -130,17 +136,38 @@ async def test_update_fails_while_its_own_cordon_remains(program):
 async def test_partial_update_does_not_finish_the_work_of_an_earlier_one(program, earlier, stays_open, monkeypatch):
     monkeypatch.setenv("PULUMI_OPTION_TARGET", "**dns")
     finished = await finish(program, await begin(program, replace(STATE, begun=earlier)))
-    assert (read_back(program, finished).is_unfinished, program.nodes.calls) == (stays_open, [])
+    assert read_back(program, finished).is_unfinished is stays_open
     program.uncordon.assert_awaited_once()
 
 
 @pytest.mark.parametrize("is_reachable", [True, False])
-async def test_partial_update_reports_that_it_could_not_look_for_cordons(program, is_reachable, monkeypatch):
-    monkeypatch.setenv("PULUMI_OPTION_TARGET", "**dns")
-    program.uncordon.return_value = is_reachable
-    await finish(program, await begin(program))
+async def test_update_reports_that_it_could_not_look_for_unfinished_work(program, is_reachable):
+    if not is_reachable:
+        program.nodes.fail("list nodes", HttpError(403))
+    await (await begin(program)).report_open_records(known(program.nodes.credentials))
     assert ("not verified: no node was checked for a cordon" in str(program.warnings)) is not is_reachable
     assert is_reachable or reported().unverified
+
+
+@pytest.mark.parametrize(("is_preview", "refresh"), [(True, "true"), (True, "false"), (False, "true")])
+async def test_preview_with_a_refresh_names_the_unfinished_work(program, is_preview, refresh, monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_REFRESH", refresh)
+    program.is_preview = is_preview
+    program.nodes.kubernetes.annotations(WORKER)[UNVERIFIED] = "true"
+    await preview_open_records(replace(STATE, kubeconfig=("urn", "server")), TOPOLOGY)
+    if is_preview and refresh == "true":
+        (record,) = reported().unfinished
+        assert (record.node, record.kind, program.warnings) == (WORKER, "unverified", [str(record)])
+    else:
+        assert program.nodes.calls == []
+
+
+async def test_preview_that_cannot_read_the_records_is_incomplete(program, monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_REFRESH", "true")
+    program.is_preview = True
+    program.nodes.fail("list nodes", HttpError(403))
+    await preview_open_records(replace(STATE, kubeconfig=("urn", "server")), TOPOLOGY)
+    assert reported().unrefreshed and "no node was checked for unfinished work" in str(program.warnings)
 
 
 async def test_new_cluster_has_no_work_to_find(program):

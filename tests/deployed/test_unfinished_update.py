@@ -22,10 +22,10 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
 from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.node.open_records import OpenRecords, nodes_by_address
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout import outcome
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
-from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import (
@@ -59,7 +59,7 @@ from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, 
 CONFIG_ONLY = Targets([TARGET])
 NEW_TALOS = Targets([APPLIED.replace(TALOS, NEXT_TALOS_PATCH)])
 SILENCE = Unknown("no API server is ready", "")
-CORDONED = {OLD: SimpleNamespace(annotations={CORDON: "true"})}
+CORDONED = {OLD: SimpleNamespace(name=WORKER, annotations={CORDON: "true"}, unschedulable=True)}
 UNBOOTED = InstalledTalos(NEXT_TALOS_PATCH, "a" * 64)
 INSTALLER = f"factory.talos.dev/metal-installer/{UNBOOTED.schematic}:{UNBOOTED.version}"
 INSTALLED = {OLD: SimpleNamespace(annotations={ANNOTATION: Marker(Phase.INSTALLED, "boot", INSTALLER).text})}
@@ -239,13 +239,12 @@ def test_update_fails_if_its_last_check_finds_the_installation(catch_up, monkeyp
 
 @pytest.mark.parametrize(
     ("kubernetes", "unchecked", "names_worker"),
-    [(SILENCE, [WORKER], [True]), (SILENCE, [], [False]), ({}, [WORKER], [])],
+    [(SILENCE, [WORKER], [True]), (SILENCE, [], [False]), (OpenRecords.of((), ()), [WORKER], [])],
 )
 def test_cordon_check_that_could_not_run_is_reported(kubernetes, unchecked, names_worker, monkeypatch):
-    monkeypatch.setattr(outcome, "nodes_by_address", AsyncMock(return_value=kubernetes))
-    monkeypatch.setattr(Client, "machine_configurations", AsyncMock(return_value={"v1alpha1": APPLIED}))
+    monkeypatch.setattr(outcome, "read_open_records", AsyncMock(return_value=kubernetes))
     check = OutcomeCheck(PLAN.topology, CREDENTIALS, WaitOptions())
-    problems = asyncio.run(check.run(unchecked, AsyncMock()))
+    problems = asyncio.run(check.describe_open_records(unchecked))
     assert [WORKER in problem for problem in problems] == names_worker
     assert all("no node was checked for a cordon" in problem for problem in problems)
 

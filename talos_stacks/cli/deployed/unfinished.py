@@ -1,4 +1,4 @@
-"""Query the nodes of an unfinished update where no program runs. A preview has the answer in its report."""
+"""Query the nodes for unfinished work where no program runs. A preview has the answer in its report."""
 
 import contextlib
 
@@ -9,7 +9,9 @@ from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import Report
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.topology import Topology, TopologyError, load
 
 
@@ -21,6 +23,16 @@ def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Re
 
     use_routes(topology)
     return run_async(lambda: catch_up(deployed, topology, deployed.credentials, report))
+
+
+def find_open_records(deployed: DeployedState, topology: Topology) -> list[OpenRecord] | Unknown:
+    """Return the records on the Nodes. The caller opens a gateway's ports. Raises CliError."""
+    if not deployed.kubeconfig:
+        return []
+    from talos_stacks.lifecycle.node.open_records import read_deployed_records  # slow to import
+
+    use_routes(topology)
+    return run_async(lambda: read_deployed_records(topology, deployed.addresses, deployed.credentials))
 
 
 def wait_for_unfinished_nodes(stack: StackFile) -> None:

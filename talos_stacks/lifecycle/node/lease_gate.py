@@ -1,18 +1,18 @@
 """The gate that a changed node passes only if its kubelet still renews its Lease.
 
-Its Node has an annotation from before the change until the renewal. Pulumi records a change even if its gate fails, so
-only the annotation tells the next rollout that a change has cut the node off, and must not reach more nodes.
+Its Node has an annotation from before the change until it has passed its health gate. Pulumi records a change even if
+that gate fails, so only the annotation tells the next run that the change has broken the node, and must not reach more.
 """
 
 import asyncio
 import contextlib
 import math
 import time
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from talos_stacks.clients.kubernetes import KubernetesError, nodes
+from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.conditions import API_RESPONDS, in_maintenance
@@ -23,6 +23,7 @@ from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, is_api_down
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, LeasesFrozen, describe_error
+from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, describe_removal
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
 _SKIPPED = "skipping the Lease check after its change"
@@ -48,7 +49,9 @@ class LeaseGate:
         self._required: dict[str, list[Addressable]] = {}  # the nodes that must renew after each node's change
         self._node_names: dict[str, str] = {}  # from before the change, which may rename the node
         self._stale: dict[str, float] = {}  # the last renewal of each node that was watched in vain
-        self._annotated: set[str] | None = None  # the names and addresses of the Nodes that earlier operations left
+        self._listed: Sequence[Node] | None = None  # with the annotations that earlier operations left
+        self._cleared: set[str] = set()
+        self._unconfirmed: set[str] = set()  # the nodes that have renewed, and have yet to pass their later gates
 
     async def record(self, machine: Addressable) -> None:
         """Note whether the node works in the cluster. If not, warn and require nothing: the change may be its fix."""
@@ -87,10 +90,18 @@ class LeaseGate:
         """Return whether `wait` requires a renewal."""
         return machine.name in self._required
 
-    async def wait(self, machine: Addressable, *, timeout: float | None = None, has_restarted: bool = False) -> None:
+    async def wait(
+        self,
+        machine: Addressable,
+        *,
+        timeout: float | None = None,
+        has_restarted: bool = False,
+        has_later_gates: bool = False,
+    ) -> None:
         """Wait for a renewal from now on, if the node worked before. Raises NotReady.
 
         With ``has_restarted``, the change took effect with a restart of the kubelet, so any renewal since then counts.
+        With ``has_later_gates``, the annotation stays until `confirm`.
         """
         if not (required := self._required.get(machine.name)):
             return
@@ -107,8 +118,27 @@ class LeaseGate:
             del self._required[machine.name]
             if alarm:  # The annotation stays, so a later update repeats the check.
                 self._warn(machine, f"{_SKIPPED}, because {alarm}")
+            elif has_later_gates:
+                self._unconfirmed.add(machine.name)
             else:
                 await self._clear(reader, machine)
+
+    async def confirm(self, machine: Addressable) -> None:
+        """Remove the annotation of a node that has passed its health gate, also if an earlier change has left it."""
+        async with self._connect(is_quiet=True) as reader:
+            if machine.name in self._unconfirmed:
+                self._unconfirmed.remove(machine.name)
+                await self._clear(reader, machine)
+            elif await self._find_unverified(reader, [machine]) == [machine]:
+                self._stale.pop(machine.name, None)  # This change may just have repaired it.
+                await self._find_problem(reader, machine)
+
+    async def mark(self, machine: Addressable) -> None:
+        """Annotate a new node that has failed its gate. It had no Node before its change, and may still have none."""
+        with contextlib.suppress(*CLIENT_ERRORS):
+            async with self._connect(is_quiet=True) as reader:
+                if heartbeat := await reader.heartbeat(machine):
+                    await nodes.annotate(await reader.api(), heartbeat.node.name, {UNVERIFIED: "true"})
 
     async def abandon(self, machine: Addressable) -> None:
         """Remove the annotation after a change that failed or was reverted, if the node still works."""
@@ -132,22 +162,10 @@ class LeaseGate:
                 except NotReady as error:
                     hint = (
                         "revert that node's last change and run `up` again; if the change is not the cause, run"
-                        f" `kubectl annotate node {machine.name} {UNVERIFIED}-` first"
+                        f" {describe_removal(self._node_names.get(machine.name, machine.name), UNVERIFIED)} first"
                     )
                     raise NotReady(error.node, error.waiting_for, error.seen, hint, waited=error.waited) from None
                 await self._clear(reader, machine)
-
-    async def finish(self, machines: Iterable[Addressable]) -> None:
-        """Remove the annotations that earlier operations left, and warn about each node that is still cut off."""
-        self._stale.clear()  # This operation may just have repaired them.
-        async with self._connect() as reader:
-            unverified = await self._find_unverified(reader, machines)
-        if isinstance(unverified, Unknown):  # The annotations stay, so the next operation checks these nodes.
-            return
-        cut_off = await self.find_cut_off(unverified)
-        for machine in unverified:
-            if machine.name in cut_off:
-                self._warn(machine, f"{_STALE} since an earlier change; revert that change")
 
     async def _require_unverified(self, reader: LeaseReader, machines: Sequence[Addressable]) -> list[Addressable]:
         """Wait for the list, unless Kubernetes is down: the next change may repair it. Raises NotReady."""
@@ -184,15 +202,15 @@ class LeaseGate:
         return await has_ready_node(machine, self._control_planes, self._credentials) is not True
 
     async def _find_unverified(
-        self, reader: LeaseReader, machines: Iterable[Addressable]
+        self, reader: LeaseReader, machines: Sequence[Addressable]
     ) -> list[Addressable] | Unknown:
-        if self._annotated is None:
+        if self._listed is None:
             try:
-                found = [node for node in await reader.list_nodes() if UNVERIFIED in node.annotations]
+                self._listed = await reader.list_nodes()
             except CLIENT_ERRORS as error:
                 return Unknown.from_error(error, "the list of Nodes")
-            self._annotated = {key for node in found for key in (node.name, *node.addresses)}
-        return [machine for machine in machines if self._annotated & {machine.name, str(machine.address)}]
+        unverified = OpenRecords.of(machines, self._listed).names_with(Work.HEALTH_GATE) - self._cleared
+        return [machine for machine in machines if machine.name in unverified]
 
     async def _find_problems(self, machines: Sequence[Addressable]) -> dict[str, str | Unknown]:
         async with self._connect() as reader:
@@ -236,13 +254,12 @@ class LeaseGate:
         except NotReady:
             self._stale[machine.name] = heartbeat.renewed
             return _STALE
-        if is_unverified and not self.is_required(machine):
+        if is_unverified and not (self.is_required(machine) or machine.name in self._unconfirmed):
             await self._clear(reader, machine)
         return ""
 
     async def _clear(self, reader: LeaseReader, machine: Addressable) -> None:
-        if self._annotated:
-            self._annotated -= {machine.name, str(machine.address)}
+        self._cleared.add(machine.name)
         node_name = self._node_names.get(machine.name, machine.name)
         with contextlib.suppress(*CLIENT_ERRORS):  # Then the next update removes it.
             await nodes.annotate(await reader.api(), node_name, {UNVERIFIED: None})

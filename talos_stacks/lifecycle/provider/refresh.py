@@ -24,10 +24,10 @@ from talos_stacks.lifecycle.manifests.secrets import find_removed_secrets
 from talos_stacks.lifecycle.manifests.spec import INVENTORIED, STAGED, UNLISTED, Manifests, Secrets
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
+from talos_stacks.lifecycle.node.open_records import nodes_by_address
 from talos_stacks.lifecycle.node.spec import HOLD, MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
 from talos_stacks.lifecycle.provider.unrefreshed import or_stored
-from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.releases.versions import release_of
 

@@ -10,8 +10,8 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.health.probes import ONE_SLOW_TRY
-from talos_stacks.lifecycle.inspection.effects import GATED, Inspection, inspect_node
-from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, inspect_node
+from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF, RunningNode
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Task, with_moved
 from talos_stacks.lifecycle.node.task_inputs import task_fields
@@ -48,6 +48,10 @@ class EffectCheck:
         """Note the faults that a node has before a change."""
         self._after.pop(node.name, None)
         self._before[node.name] = _NO_FAULTS if is_new else (await self._inspect_with_retry([node]))[node.name]
+
+    def record_unknown(self, node: Node) -> None:
+        """Note a node whose earlier faults nobody knows. It may have run without Secure Boot, which is no failure."""
+        self._before[node.name] = Inspection({SECURE_BOOT.name: [SECURE_BOOT_OFF]}, {})
 
     async def wait(self, *nodes: Node, timeout: float | None = None) -> None:
         """Wait until the nodes have no new fault. Raises NotReady, early if Talos has given up."""

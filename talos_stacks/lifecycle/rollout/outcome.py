@@ -1,9 +1,9 @@
-"""The last check of an update: name each node that is not known to run its config."""
+"""The last check of an update: fail for its unfinished work, and name each node that is not known to run its config."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass
 
-from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import BOOTED, WORKER, control_plane
@@ -12,23 +12,26 @@ from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.own_work import has_unfinished_step
-from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, has_unfinished_step, read_open_records
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
-from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
+from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.topology import Node, Topology
 
 _CONCURRENCY = 50
+_Answers = dict[str, Mapping[str, str] | TalosError]
 
 
-def describe_skipped_cordon_check(unchecked: Collection[str] = ()) -> str:
-    """Return what stays unknown without Kubernetes. An unfinished update meant to change the nodes in ``unchecked``."""
-    problem = "no node was checked for a cordon, because Kubernetes is unreachable"
-    if unchecked:
-        problem += f", and {join_names(sorted(unchecked))} may still have changes of the update that did not finish"
-    return f"{problem}; run `up` again when Kubernetes is reachable"
+@dataclass(frozen=True)
+class NodesInState:
+    """What the state says about nodes beyond their records, by name."""
+
+    changed: Collection[str] = ()
+    """The nodes that have the config of an update that did not finish, and may have failed their gates."""
+    joined: Collection[str] = ()
+    """Those of ``changed`` for which that config was the first."""
+    leaving: Collection[str] = ()
+    """The nodes that Pulumi removes after this check."""
 
 
 class OutcomeCheck:
@@ -37,9 +40,9 @@ class OutcomeCheck:
     def __init__(self, topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
         self._topology = topology
         self._nodes = [node for node in topology.nodes if not node.hold]
-        self._control_planes = [NodeRef.of(node) for node in topology.controlplanes]
         self._credentials = credentials
         self._wait_options = wait_options
+        self._gates = RepeatedGates(topology, credentials, wait_options)
         self._slots = asyncio.Semaphore(_CONCURRENCY)
 
     async def wait_for_members(self, names: Collection[str]) -> None:
@@ -54,30 +57,72 @@ class OutcomeCheck:
                 " lets a node that has left join again, and `retire: true` finishes the removal"
             ) from None
 
-    async def run(self, unchecked: Collection[str], uncordon: Callable[[], Awaitable[object]]) -> list[str]:
+    async def run(
+        self,
+        unchecked: Collection[str],
+        uncordon: Callable[[], Awaitable[object]],
+        known: NodesInState = NodesInState(),
+    ) -> list[str]:
         """Return why nodes are not verified. Raises OperationError if our own unfinished work is the cause.
 
         ``unchecked`` names the nodes that an unfinished update meant to change, and that could not be checked since.
         ``uncordon`` removes the cordons of earlier runs.
         """
         answers = await self._query(self._nodes)
-        silent = [node for node in self._nodes if isinstance(answers[node.name], TalosError)]
-        if taken_down := await self._find_taken_down(silent, unchecked):
+        if taken_down := await self._find_taken_down(_silent(self._nodes, answers), unchecked, known.joined):
             await self._wait_for_return(taken_down)
             answers |= await self._query(taken_down)
         await uncordon()
-        kubernetes_nodes = await nodes_by_address(self._control_planes, self._credentials)
-        if not isinstance(kubernetes_nodes, Unknown):
-            self._require_uncordoned(kubernetes_nodes)
+        records = await self._read_records()
+        if not isinstance(records, Unknown):
+            self._require_uncordoned(records)
+        await self._repeat_gates(answers, known, records)
         problems = [f"{node.name} is held" for node in self._topology.held]
         for node in self._nodes:
             if problem := self._describe(node, answers[node.name]):
                 problems.append(problem)
-        if isinstance(kubernetes_nodes, Unknown):
-            problems.append(describe_skipped_cordon_check(unchecked))
         return problems
 
-    async def _query(self, nodes: Sequence[Node]) -> dict[str, Mapping[str, str] | TalosError]:
+    async def repeat_gates(self, known: NodesInState) -> None:
+        """Do only that part of `run`, for an update that stores no beginning. Raises OperationError."""
+        records = await self._read_records()
+        if not isinstance(records, Unknown) and (names := records.names_with(Work.HEALTH_GATE, Work.SOAK)):
+            answers = await self._query([node for node in self._nodes if node.name in names])
+            await self._repeat_gates(answers, known, records)
+
+    async def clear_passing(self) -> None:
+        """Remove the records of the nodes that pass their gates now. An update of some resources waits for no other."""
+        records = await self._read_records()
+        if not isinstance(records, Unknown):
+            await self._gates.clear_passing(self._nodes, records)
+
+    async def describe_open_records(self, unchecked: Collection[str]) -> list[str]:
+        """Describe the work that is still unfinished, with its way out, or else what stays unknown."""
+        records = await self._read_records()
+        if not isinstance(records, Unknown):
+            return [str(record) for record in records.due_in(self._topology)]
+        problem = "no node was checked for a cordon or other unfinished work, because Kubernetes is unreachable"
+        if unchecked:
+            problem += f", and {join_names(sorted(unchecked))} may still have changes of the update that did not finish"
+        return [f"{problem}; run `up` again when Kubernetes is reachable"]
+
+    async def _repeat_gates(self, answers: _Answers, known: NodesInState, records: OpenRecords | Unknown) -> None:
+        """Wait for the nodes that respond, unless only dead nodes retire: that takes nothing down, and is a repair."""
+        records = OpenRecords.of((), ()) if isinstance(records, Unknown) else records
+        if not (known.changed or records.names_with(Work.HEALTH_GATE, Work.SOAK)):
+            return
+        queried = [node for node in self._nodes if node.name in answers]
+        responding = [node for node in queried if not isinstance(answers[node.name], TalosError)]
+        retiring = [node for node in self._topology.retiring if node.name in known.leaving]
+        if retiring and _silent(retiring, await self._query(retiring)) == retiring:
+            await self._gates.clear_passing(responding, records)
+        else:
+            await self._gates.require(responding, known.changed, records)
+
+    async def _read_records(self) -> OpenRecords | Unknown:
+        return await read_open_records(self._topology.nodes, self._topology.members, self._credentials)
+
+    async def _query(self, nodes: Sequence[Node]) -> _Answers:
         """Return each node's configs by ID."""
 
         async def query(node: Node) -> Mapping[str, str] | TalosError:
@@ -100,19 +145,22 @@ class OutcomeCheck:
                 f" `talos-stacks up` starts it; otherwise {describe_choices(nodes[0].name)}"
             ) from None
 
-    async def _find_taken_down(self, silent: Sequence[Node], unchecked: Collection[str]) -> list[Node]:
+    async def _find_taken_down(
+        self, silent: Sequence[Node], unchecked: Collection[str], joined: Collection[str]
+    ) -> list[Node]:
         if not silent:
             return []
-        kubernetes_nodes = await nodes_by_address(self._control_planes, self._credentials)
-        if isinstance(kubernetes_nodes, Unknown):  # Then only the state can tell.
-            return [node for node in silent if node.name in unchecked]
-        return [node for node in silent if has_unfinished_step(kubernetes_nodes, [str(node.address)])]
+        records = await self._read_records()
+        if isinstance(records, Unknown):  # Then only the state can tell.
+            names = set(unchecked)
+        else:
+            names = {name for name, node in records.nodes.items() if has_unfinished_step(node)}
+        return [node for node in silent if node.name in names or node.name in joined]
 
-    def _require_uncordoned(self, kubernetes_nodes: Mapping[str, KubernetesNode]) -> None:
+    def _require_uncordoned(self, records: OpenRecords) -> None:
         errors = []
         for node in self._nodes:
-            found = kubernetes_nodes.get(str(node.address))
-            if found and found.unschedulable and CORDON in found.annotations:
+            if node.name in records.names_with(Work.DRAIN) and records.nodes[node.name].unschedulable:
                 errors.append(f"{label(node)}: is still cordoned since an earlier run; {describe_choices(node.name)}")
         if errors:
             raise OperationError("\n".join(errors))
@@ -130,3 +178,7 @@ class OutcomeCheck:
         if running == staged:
             return ""
         return f"{node.name} has a staged config, and waits for `talos-stacks reboot {node.name}`"
+
+
+def _silent(nodes: Sequence[Node], answers: _Answers) -> list[Node]:
+    return [node for node in nodes if isinstance(answers[node.name], TalosError)]

@@ -9,8 +9,9 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.kubernetes_node import marker_and_cordon, operation_context
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
+from talos_stacks.lifecycle.node.open_records import Work, read_open_records
 from talos_stacks.lifecycle.node.outage import UNFINISHED_UPGRADE, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
@@ -23,7 +24,6 @@ from talos_stacks.lifecycle.rollout.runner import NodeRunner
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler, RolloutStopped
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
-from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.topology import Node, Topology
 
 Check = Callable[[], Awaitable[None]]
@@ -78,13 +78,12 @@ class RollingReboot:
 
     async def _find_interrupted(self, nodes: Sequence[Node], members: Sequence[NodeRef]) -> list[str]:
         """Return the nodes that are still drained. Raises OperationError if a reboot could boot another version."""
-        found = await nodes_by_address(members, self._credentials)
-        if isinstance(found, Unknown):  # Each node's own outage reads its Node again, and rejects the same.
+        records = await read_open_records(nodes, members, self._credentials)
+        if isinstance(records, Unknown):  # Each node's own outage reads its Node again, and rejects the same.
             return []
-        states = {node.name: marker_and_cordon(found.get(str(node.address))) for node in nodes}
-        if upgrading := [name for name, (marker, _) in states.items() if marker]:
+        if upgrading := sorted(records.names_with(Work.UPGRADE)):
             raise OperationError(f"{', '.join(upgrading)}: {UNFINISHED_UPGRADE}")
-        return [name for name, (_, is_cordoned) in states.items() if is_cordoned]
+        return sorted(records.names_with(Work.DRAIN))
 
     async def _reboot(
         self, node: Node, change: NodeChange, interrupted: Collection[str], check_no_update: Check

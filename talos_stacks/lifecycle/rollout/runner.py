@@ -238,15 +238,14 @@ class NodeRunner:
             await operation.follow_up(operation)
         if self._config_gates:
             await self._config_gates.wait_for_network(node)
-        # Without a reboot, the change may still be taking effect, and only a new connection would notice that.
-        async with shared_connections() if operation.has_restarted else nullcontext():
-            await self._probe.wait_until_healthy(node)
-            await (await self._probe.leases()).wait(node, has_restarted=operation.has_restarted)
-            if operation.prior.was_ready:
-                await self._probe.wait_until_ready(node)
-            await self._effects.wait(node)
-        if operation.prior.was_serving:
-            await self._restore_workload(operation)  # before the next drain, and before a soak
+        leases = await self._probe.leases()
+        try:
+            await self._pass_health_gate(operation)
+        except NotReady:
+            if operation.is_joining:
+                await leases.mark(node)
+            raise
+        await leases.confirm(node)
         recovery = await self._probe.recovery()
         if operation.is_joining:
             recovery.expect(node)
@@ -257,6 +256,18 @@ class NodeRunner:
         await recovery.wait(node, repeats=self._scheduler.is_soaked(node))
         await self._scheduler.soak(node)
         await recovery.wait(node)  # A probe can take a while to fail.
+
+    async def _pass_health_gate(self, operation: NodeOperation) -> None:
+        node = operation.node
+        # Without a reboot, the change may still be taking effect, and only a new connection would notice that.
+        async with shared_connections() if operation.has_restarted else nullcontext():
+            await self._probe.wait_until_healthy(node)
+            await (await self._probe.leases()).wait(node, has_restarted=operation.has_restarted, has_later_gates=True)
+            if operation.prior.was_ready:
+                await self._probe.wait_until_ready(node)
+            await self._effects.wait(node)
+        if operation.prior.was_serving:
+            await self._restore_workload(operation)  # before the next drain, and before a soak
 
     async def _acquire_slot(self, operation: NodeOperation) -> bool:
         check_quorum = None

@@ -20,10 +20,10 @@ from talos_stacks.health.workload.spec import SKIP, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
+from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records
 from talos_stacks.lifecycle.node.spec import NodeRef, Task, with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.health import GetCredentials
-from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.topology import Topology
 
 POLL_SECONDS = 2.0
@@ -62,11 +62,10 @@ class Soak:
 
     async def find_unfinished(self, machines: Iterable[Addressable]) -> set[str]:
         """Return the names of the nodes whose soak an earlier rollout did not pass; none if Kubernetes is down."""
-        query = partial(nodes_by_address, self._control_planes, await self._credentials())
+        query = partial(read_open_records, list(machines), self._control_planes, await self._credentials())
         answer = await retry_unknown(query, self._wait_options)
-        found = assume(answer, {}, self._report, "an unfinished soak of an earlier rollout is not repeated now")
-        addresses = {address for address, node in found.items() if SOAK in node.annotations}
-        return {machine.name for machine in machines if str(machine.address) in addresses}
+        consequence = "an unfinished soak of an earlier rollout is not repeated now"
+        return assume(answer, OpenRecords.of((), ()), self._report, consequence).names_with(Work.SOAK)
 
     async def begin(self, machine: Addressable) -> None:
         """Record that a node needs a soak. Call this before its change, which may be what repairs Kubernetes."""

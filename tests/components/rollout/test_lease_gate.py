@@ -83,7 +83,7 @@ class Update:
         await self.gates.runner.finish(await self.apply(name, *patches))
 
     async def finish(self):
-        await (await self.probe.leases()).finish(self.topology.nodes)
+        await (await self.probe.leases()).wait_for_unverified(self.topology.nodes)
 
     @property
     def warnings(self):

@@ -15,8 +15,10 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import Decision
+from talos_stacks.lifecycle.node import open_records
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.talos_upgrade import disruption_budgets, interrupted
+from talos_stacks.lifecycle.talos_upgrade import disruption_budgets
+from talos_stacks.program_report.model import OpenRecord
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 
 
@@ -30,7 +32,11 @@ class FakeCluster:
         monkeypatch.setattr(etcd, "wait_for_quorum_check", self._check_quorum)
         monkeypatch.setattr(upgrade_preflight, "pull_installers", self._pull_installers)
         monkeypatch.setattr(upgrade_preflight, "back_up_etcd", self._back_up_etcd)
-        monkeypatch.setattr(interrupted, "unfinished", AsyncMock(return_value=self.interrupted_addresses))
+        monkeypatch.setattr(open_records, "read_open_records", self._read_records)
+
+    async def _read_records(self, nodes, *_):
+        drained = [node.name for node in nodes if str(node.address) in self.interrupted_addresses]
+        return open_records.OpenRecords([OpenRecord(name, open_records.Work.DRAIN, "", "") for name in drained], {})
 
     async def _pull_installers(self, topology, *_):
         return {node.name: False for node in topology.nodes}

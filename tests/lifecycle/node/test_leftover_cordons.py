@@ -17,7 +17,6 @@ from talos_stacks.lifecycle.node.annotations import (
     recorded_disks_in,
 )
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, forgetting_command, remove_leftover_cordons
-from talos_stacks.lifecycle.talos_upgrade.interrupted import unfinished
 from talos_stacks.progress import EventKind
 from tests.lifecycle.node.outages import mark_upgrade
 from tests.memory_cluster.errors import HttpError
@@ -46,8 +45,8 @@ def has_command_marker(memory, name):
         (Occasion.BEFORE_UPDATE, "not ready", False, False, 0),
         (Occasion.BEFORE_UPDATE, "rebooting", False, False, 0),
         (Occasion.AFTER_UPDATE, "not ready", False, True, 0),
-        (Occasion.AFTER_UPDATE, "healthy", True, True, 1),
-        (Occasion.AFTER_UPDATE, "rebooting", True, False, 2),
+        (Occasion.AFTER_UPDATE, "healthy", True, True, 0),
+        (Occasion.AFTER_UPDATE, "rebooting", True, False, 1),
         (Occasion.RECOVERY, "healthy", False, True, 0),
         (Occasion.RECOVERY, "healthy", True, True, 1),
         (Occasion.RECOVERY, "rebooting", False, False, 1),
@@ -106,15 +105,7 @@ async def test_only_an_interrupted_command_keeps_its_marker(memory, error, is_ke
     assert has_command_marker(memory, "w2")
 
 
-async def test_node_with_our_cordon_or_an_upgrade_marker_is_unfinished(memory):
-    memory.kubernetes.cordon("cp1")
-    memory.kubernetes.cordon("w1", CORDON)
-    mark_upgrade(memory, "w2")
-    assert await unfinished(memory.control_planes, memory.credentials) == {memory["w1"].address, memory["w2"].address}
-
-
-async def test_nothing_is_found_or_removed_without_kubernetes(memory):
+async def test_nothing_is_removed_without_kubernetes(memory):
     memory.kubernetes.cordon("w1", CORDON)
     memory.fail("list nodes", HttpError(403))
-    assert await unfinished(memory.control_planes, memory.credentials) == set()
     assert not await clean_up(memory)

@@ -7,15 +7,18 @@ from talos_stacks.cli.commands.doctor.workload import check_workload
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
+from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import Topology
 
 _NAME = "nodes"
+_UNFINISHED = "unfinished work"
 
 
 def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
@@ -33,10 +36,21 @@ def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
     try:
         with reaching_nodes(subject.stack, subject.topology):
             yield from _probe_nodes(subject.topology, deployed)
+            yield from _check_open_records(subject.topology, deployed)
             yield from check_workload(subject.topology, deployed)
     except CliError as error:
         message, _, hint = str(error).partition("\n")
         yield Diagnosis(_NAME, "bad", message, hint)
+
+
+def _check_open_records(topology: Topology, deployed: DeployedState) -> Iterator[Diagnosis]:
+    """These are notices, because the next update is often their repair."""
+    records = find_open_records(deployed, topology)
+    if isinstance(records, Unknown):
+        yield Diagnosis(_UNFINISHED, "notice", "not checked: the Kubernetes API is unreachable")
+        return
+    for record in records:
+        yield Diagnosis(_UNFINISHED, "notice", f"{record.node}: {record.cause}", record.way_out)
 
 
 def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Diagnosis]:

@@ -30,7 +30,7 @@ running node. Pulumi's errors, warnings and notes are included. Secrets are hidd
 
 --refresh also reports drift. The next `up` reverts changed versions, reset nodes and changed Kubernetes
 objects. A manually edited machine config is reverted by `up --refresh`, or when the files change it.
-Unreachable nodes are listed.
+Unreachable nodes are listed, and so is the work that an earlier run has left unfinished on a node.
 
 With --refresh, or if the update applies the stack's manifests, the command asks a control plane node which manifests
 Argo CD, Flux or Helm has taken over. It prints a note for each of them.
@@ -48,7 +48,7 @@ _EPILOG = """examples:
 exit codes:
   0  no changes
   1  the preview failed; the errors are part of the output
-  2  there are changes, or a node or the cluster could not be checked"""
+  2  there are changes or unfinished work, or a node or the cluster could not be checked"""
 
 
 def add(parsers: Parsers) -> None:
@@ -89,4 +89,4 @@ def _preview(options: argparse.Namespace) -> int:
             show(line)
     if summary.errors:
         return 1
-    return 2 if summary.has_changes else 0
+    return 2 if summary.needs_update else 0

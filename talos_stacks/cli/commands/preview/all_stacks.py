@@ -81,7 +81,7 @@ def _preview(stack: StackFile, *, refresh: bool, plans: Path | None) -> Json:
 
 
 def _entry(preview: Preview) -> Json:
-    state = "pending" if preview.has_changes else "unchanged"
+    state = "pending" if preview.needs_update else "unchanged"
     return {**to_json(preview), "state": "failed" if preview.errors else state}
 
 
@@ -106,6 +106,8 @@ def _format_stack(preview: Json) -> str:
         return f"{row}: {preview['refused'][0].splitlines()[0]}"
     if preview["silent"]:
         return f"{preview['stack']}: {plural(len(preview['silent']), 'node')} unreachable"
+    if names := sorted({record["node"] for record in preview["unfinished"] if not record["held"]}):
+        return f"{preview['stack']}: unfinished work on {format_nodes(names)}"
     return row
 
 

@@ -48,6 +48,7 @@ def to_json(summary: Preview) -> dict[str, Any]:
         "configurations": [_config_json(change) for change in summary.changed],
         "edited": [_config_json(change) for change in summary.edited],
         "silent": [*summary.unreachable, *map(": ".join, summary.unreachable_removals.items())],
+        "unfinished": [record.to_json() for record in summary.report.unfinished],
         "manifests": summary.manifests,
         "talosAccess": list(summary.talos_access),
         "leaving": list(summary.leaving),

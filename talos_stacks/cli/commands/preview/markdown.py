@@ -68,7 +68,8 @@ def _summary(preview: Preview) -> str:
     edited = (name for change in (*preview.changed, *preview.edited) for name in change.machines)
     machines = {*preview.rollout.steps, *edited, *(erasure.node for erasure in preview.erasures or () if erasure.node)}
     if not preview.has_changes:
-        return "no changes"
+        count = len(preview.unfinished_nodes)
+        return f"unfinished work on {plural(count, 'node')}" if count else "no changes"
     if preview.is_incomplete and not machines:
         return "not everything could be checked"
     return f"changes to {plural(len(machines), 'node')}"

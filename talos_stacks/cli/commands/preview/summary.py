@@ -160,6 +160,16 @@ class Preview:
         return {name: old for name, (old, _) in self.moving.items()}
 
     @property
+    def unfinished_nodes(self) -> list[str]:
+        """The nodes with work that an earlier run did not finish. That of a held node is expected to wait."""
+        return sorted({record.node for record in self.report.unfinished if not record.is_held})
+
+    @property
+    def needs_update(self) -> bool:
+        """Whether `up` has changes to make, or unfinished work to check."""
+        return self.has_changes or bool(self.unfinished_nodes)
+
+    @property
     def has_changes(self) -> bool:
         """Whether anything will change, or a node could not be checked."""
         node_changes = (

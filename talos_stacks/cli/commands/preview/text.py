@@ -63,7 +63,8 @@ def change_lines(preview: Preview) -> Iterator[str]:
         # Scripts look for a line that starts with this word, which is also the key of the errors in the JSON.
         yield f"{colorize('refused:', 'red')} fix the errors above before you run `up` in {preview.stack}"
     elif not preview.has_changes:
-        yield f"no changes in {preview.stack}"
+        names = format_nodes(preview.unfinished_nodes)
+        yield f"work is unfinished on {names} in {preview.stack}" if names else f"no changes in {preview.stack}"
 
 
 def headline(preview: Preview) -> Iterator[tuple[str, str]]:

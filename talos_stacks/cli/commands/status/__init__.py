@@ -45,6 +45,9 @@ has the reason.
 A note says when the Talos that the nodes run is out of community support. It does not affect the exit
 code. In JSON, `talosSupport` is active, ended or probably-ended (docs/reference/versions.md).
 
+A finding names each change that was not seen to finish on a node, with its way out: an upgrade, a drain, a health
+gate, a workload that has not come back, a soak or a command. JSON also has these under `unfinished`.
+
 A note also names each manifest that Argo CD, Flux or Helm has taken over.
 
 If etcd runs but no member has a leader, the summary reads "etcd has lost quorum" (`quorum` is false in

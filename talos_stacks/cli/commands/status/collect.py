@@ -22,9 +22,11 @@ from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.kubeadm_removal.marker import has_unfinished_removal
 from talos_stacks.lifecycle.manifests.survey import describe_takeovers
+from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Node, Topology
 
@@ -58,6 +60,7 @@ class ClusterObservation:
     """A line for each offline Proxmox VE host that has a node which does not respond."""
     unfinished_removals: tuple[KubernetesNode, ...] = ()
     """The kubeadm Nodes that an update has begun to remove."""
+    open_records: tuple[OpenRecord, ...] = ()
 
     @property
     def is_unreachable(self) -> bool:
@@ -121,6 +124,8 @@ async def observe_cluster(
         return replace(observed, kubernetes_error=kubernetes)
     foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
     observed = replace(observed, unfinished_removals=tuple(filter(has_unfinished_removal, listed)))
+    records = OpenRecords.of((*topology.nodes, *topology.retiring), listed).due_in(topology)
+    observed = replace(observed, open_records=tuple(records))
     takeovers = await _query_takeovers(topology, reports, credentials, resources)
     return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
 

@@ -15,7 +15,7 @@ from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_addons import NOT_USABLE
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
-from talos_stacks.lifecycle.node.annotations import marker_in
+from talos_stacks.lifecycle.node.open_records import Work
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.topology import Node, Topology
 
@@ -38,6 +38,8 @@ class Status:
     findings: tuple[str, ...]
     todo: tuple[str, ...]
     notes: tuple[str, ...] = ()
+    unfinished: tuple[Mapping[str, Any], ...] = ()
+    """The work on nodes that was not seen to finish. Each entry is also a finding, or a note if its node is held."""
 
     @classmethod
     def of(
@@ -72,6 +74,7 @@ class Status:
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
             *observed.stale_vms.findings,
             *_row_findings(nodes, is_updating),
+            *_record_findings(observed, lambda: desired.state is not None and is_updating()),
             *_removal_findings(observed, lambda: desired.state is not None and is_updating()),
             *_cluster_findings(topology, observed),
             *_expiry_findings(expiries),
@@ -86,12 +89,14 @@ class Status:
             (
                 *notes,
                 *_held_notes(desired, observed),
+                *(str(record) for record in observed.open_records if record.is_held),
                 *_secure_boot_notes(observed),
                 *_renewal_notes(observed),
                 *observed.takeovers,
                 *observed.stale_vms.notes,
                 *support.notes,
             ),
+            tuple(record.to_json() for record in observed.open_records),
         )
 
 
@@ -126,7 +131,7 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
         yield from (f"rotate the {KINDS[kind]}" for kind in desired.requested_rotations)
     for node in desired.topology.nodes:
         actions = [] if node.name in leaving else list(desired.pending_changes(node, observed.machines[node.name]))
-        if (kubernetes_node := (observed.kubernetes or {}).get(node.name)) and marker_in(kubernetes_node.annotations):
+        if any((record.node, record.kind) == (node.name, Work.UPGRADE) for record in observed.open_records):
             actions.append("complete its upgrade")
         if actions and not node.hold:
             yield f"{node.name}: {', '.join(actions)}"
@@ -169,6 +174,15 @@ def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Ite
         if old.name in observed.foreign or (old.is_controlplane and old.name in members):
             plan = f"{successors[old.name]} replaces it" if old.name in successors else "no node replaces it"
             yield f"{old.name}: still runs kubeadm; {plan}"
+
+
+def _record_findings(observed: ClusterObservation, is_updating: Callable[[], bool]) -> Iterator[str]:
+    records = [record for record in observed.open_records if not record.is_held]
+    if records and is_updating():
+        names = join_names(sorted({record.node for record in records}), limit=5)
+        yield f"{names}: work is unfinished while an update is running; check again when it has finished"
+    else:
+        yield from map(str, records)
 
 
 def _removal_findings(observed: ClusterObservation, is_updating: Callable[[], bool]) -> Iterator[str]:

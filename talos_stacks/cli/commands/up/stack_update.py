@@ -16,13 +16,18 @@ from talos_stacks.cli.commands.up.order_gate import with_order_warnings
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.commands.up.time_limit import exit_code
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.node_ports import can_reach_nodes
 from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
 from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulumi_stack
 from talos_stacks.cli.deployed.stack_state import StackState
+from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.deployed.update import run_update
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.health.polling import assume
+from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.pulumi_cli.organization import qualify
@@ -110,8 +115,21 @@ def _end_without_update(plan: PlannedUpdate) -> None:
     stack = plan.request.stack.name
     if plan.is_resumed:
         raise CliError(f"the last update of {stack} did not finish; to check its nodes and finish it, add --yes")
+    if records := _find_open_records(plan.request.stack):
+        verdict = f"{stack} has unfinished work; to check and finish it, add --yes"
+        raise CliError("\n".join([*map(str, records), verdict]))
     if plan.changes and plan.changes.has_changes:  # Otherwise the plan has ended with "no changes".
         print_result(f"{stack} has nothing to apply, so no update ran.")
+
+
+def _find_open_records(stack: StackFile) -> list[OpenRecord]:
+    """A command such as `reboot` leaves its unfinished work only on the Nodes. This opens no port to read them."""
+    deployed = StackState(stack).decrypt_if_possible() if stack.has_cluster else None
+    if deployed is None or not can_reach_nodes(stack, topology := load_topology(stack)):
+        return []
+    consequence = "no node was checked for unfinished work"
+    records = assume(find_open_records(deployed, topology), [], print_progress, consequence)
+    return [record for record in records if not record.is_held]
 
 
 def _new_log(stack: StackFile) -> Path:

@@ -1,0 +1,114 @@
+"""Repeat the gates that nodes have not passed since their last change.
+
+Pulumi records a change even if the gate after it fails. The same update then has no step left for that node, and only
+these gates keep it from succeeding.
+"""
+
+import asyncio
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.health import etcd_alarms
+from talos_stacks.health.conditions import READY, WORKER, control_plane
+from talos_stacks.health.polling import WaitOptions, label, wait
+from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, describe_removal
+from talos_stacks.lifecycle.node.spec import NodeRef, Task
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.rollout.effects import EffectCheck
+from talos_stacks.lifecycle.rollout.soak import Soak
+from talos_stacks.topology import Node, Topology
+
+
+class RepeatedGates:
+    """The gates at the end of an update. They come after its steps, which may be the repair."""
+
+    def __init__(self, topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
+        self._topology = topology
+        self._control_planes = topology.members
+        self._credentials = credentials
+        self._wait_options = wait_options
+
+    async def require(self, nodes: Sequence[Node], changed: Collection[str], records: OpenRecords) -> None:
+        """Wait until those of the nodes pass that have a record, or are in ``changed``. Raises OperationError.
+
+        ``changed`` names the nodes that got a config in an update that did not finish. Their Nodes may have no record,
+        because they had not joined or did not work before it, or because Kubernetes is down.
+        """
+        unverified = [node for node in nodes if node.name in records.names_with(Work.HEALTH_GATE)]
+        suspects = [node for node in nodes if node in unverified or node.name in changed]
+        soaking = [node for node in nodes if node.name in records.names_with(Work.SOAK)]
+        if not (suspects or soaking) or await self._has_etcd_alarm():
+            return
+        try:
+            await self._wait_until_healthy(suspects, self._wait_options)
+            await self._verify(unverified, records, self._wait_options)
+            soak = Soak.of(self._topology, self._control_planes, self._get_credentials, self._wait_options)
+            if soak:
+                for node in soaking:
+                    await soak.watch(node)
+        except NotReady as error:
+            failed = next((node for node in suspects if label(node) == error.node), None)
+            raise OperationError(f"{error}\n{_describe_ways_out(failed, records)}" if failed else str(error)) from None
+        except KubernetesError as error:
+            raise OperationError(f"cannot repeat the health checks of an earlier change: {error}") from None
+
+    async def clear_passing(self, nodes: Sequence[Node], records: OpenRecords) -> None:
+        """Remove the record of each node that passes within seconds, in an update that must not wait for them."""
+        briefly = replace(QUICK_PROBE, timeout=min(QUICK_PROBE.timeout, self._wait_options.timeout))
+
+        async def clear(node: Node) -> None:
+            try:
+                await self._wait_until_healthy([node], briefly)
+                await self._verify([node], records, briefly)
+            except (NotReady, KubernetesError):
+                pass  # The record stays, and the update reports it.
+
+        await asyncio.gather(*(clear(node) for node in nodes if node.name in records.names_with(Work.HEALTH_GATE)))
+
+    async def _wait_until_healthy(self, nodes: Sequence[Node], wait_options: WaitOptions) -> None:
+        checks = [(node, control_plane() if node.is_controlplane else WORKER) for node in nodes]
+        await wait(checks, self._credentials, wait_options=wait_options)
+
+    async def _verify(self, nodes: Sequence[Node], records: OpenRecords, wait_options: WaitOptions) -> None:
+        """Pass the rest of the health gate. The Lease comes last, because its check removes the record."""
+        if not nodes:
+            return
+        has_cni = self._topology.network.cni != "none" or any(node.ready for node in records.nodes.values())
+        if has_cni:  # Without one, no node is ready.
+            await wait([(node, [READY]) for node in nodes], self._credentials, wait_options=wait_options)
+        effects = EffectCheck(self._topology, self._control_planes, self._get_credentials, wait_options)
+        for node in nodes:
+            effects.record_unknown(node)
+        await effects.wait(*nodes)
+        async with wait_options.client_pool(self._credentials) as client_pool:
+            for node in nodes:
+                task = Task(**task_fields(self._topology, node, self._control_planes))
+                await MachineNode(task, client_pool, wait_options).wait_for_workload()
+        await LeaseGate(self._control_planes, self._credentials, wait_options).wait_for_unverified(nodes)
+
+    async def _has_etcd_alarm(self) -> bool:
+        """No kubelet can renew its Lease during an alarm, and this update may be a part of its repair."""
+        async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
+            control_planes = [NodeRef.of(node) for node in self._control_planes]
+            return bool(await etcd_alarms.active_alarms(client_pool, control_planes))
+
+    async def _get_credentials(self) -> Credentials:
+        return self._credentials
+
+
+def _describe_ways_out(node: Node, records: OpenRecords) -> str:
+    message = (
+        f"{node.name} has not passed its health gate since an earlier run changed it; fix the cause or revert that"
+        " change, and run `talos-stacks up`. To go on without the node, set `hold: true`"
+    )
+    if node.name in records.names_with(Work.HEALTH_GATE):
+        removal = describe_removal(records.nodes[node.name].name, UNVERIFIED)
+        message += f"; if it had this problem before the change, run {removal}"
+    return message

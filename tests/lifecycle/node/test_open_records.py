@@ -1,0 +1,149 @@
+"""One list of the Nodes shows all unfinished work, and every report names it with its way out."""
+
+import time
+from dataclasses import replace
+
+import pytest
+
+from talos_stacks.cli.commands.doctor.deployed_nodes import _check_open_records
+from talos_stacks.cli.commands.preview import all_stacks, json_format, markdown, text
+from talos_stacks.cli.commands.preview.summary import Preview
+from talos_stacks.cli.commands.status.collect import ClusterObservation
+from talos_stacks.cli.commands.status.desired import DesiredState
+from talos_stacks.cli.commands.status.evaluate import Status
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.members import EtcdCluster
+from talos_stacks.health.node_status import NodeReport
+from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.node.annotations import (
+    ANNOTATION,
+    CORDON,
+    SOAK,
+    UNVERIFIED,
+    CommandMarker,
+    Marker,
+    Phase,
+    command_annotation,
+)
+from talos_stacks.lifecycle.node.open_records import Work, read_deployed_records, read_open_records
+from talos_stacks.program_report import ProgramReport
+from talos_stacks.program_report.model import OpenRecord
+from talos_stacks.topology import load
+from tests.e2e.support.small import small_cluster
+from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
+from tests.memory_cluster.errors import HttpError
+
+RECORD = OpenRecord("w1", Work.WORKLOADS, "the shop is missing", "revert the change")
+
+
+def topology_of(memory, held=(), **rollout):
+    small = small_cluster("proxmox")
+    nodes = [
+        small["nodes"][0]
+        | {"name": it.name, "role": it.role, "address": it.address, "vmId": number, "hold": it.name in held}
+        for number, it in enumerate(memory.machines.values(), 100)
+    ]
+    network = {"nodes": "192.0.2.0/24", "gateway": "192.0.2.254", "vip": "192.0.2.100", "interface": "eth0"}
+    return load(small | {"network": network, "nodes": nodes, "rollout": rollout})
+
+
+async def read(memory):
+    return await read_open_records((*memory.control_planes, *memory.workers), memory.control_planes, memory.credentials)
+
+
+async def due(memory, **settings):
+    addresses = {name: machine.address for name, machine in memory.machines.items()}
+    return await read_deployed_records(topology_of(memory, **settings), addresses, memory.credentials)
+
+
+async def leave_every_record(memory):
+    add_shop(memory)
+    await new_gate(memory).record(memory["w1"].ref, REBOOT)
+    memory.kubernetes.cordon("w1", CORDON)
+    memory.kubernetes.annotations("w1").update(
+        {ANNOTATION: Marker(Phase.INSTALLED, "boot", "image").text, UNVERIFIED: "true", SOAK: "true"},
+        **command_annotation(CommandMarker("reboot", "boot", time.time(), True, True), []),
+    )
+
+
+async def test_one_list_has_each_kind_of_record_with_its_cause_and_way_out(memory):
+    await leave_every_record(memory)
+    memory.calls.clear()
+    records = (await read(memory)).records
+    assert sorted(record.kind for record in records) == sorted(Work)
+    assert all(record.node == "w1" and record.cause and record.way_out for record in records)
+    assert "shop" in next(record.cause for record in records if record.kind is Work.WORKLOADS)
+    assert [str(call) for call in memory.calls if "nodes" in str(call)] == ["list nodes"]
+
+
+async def test_cordon_of_a_user_and_an_expired_command_are_no_records(memory):
+    memory.kubernetes.cordon("w1")
+    memory.kubernetes.annotations("w2").update(command_annotation(CommandMarker("reboot", "boot", 0, True, True), []))
+    assert (await read(memory)).records == []
+
+
+async def test_unfinished_wipe_outlasts_its_command(memory):
+    memory.kubernetes.annotations("w2").update(command_annotation(None, [{"serial": "DATA"}]))
+    (record,) = (await read(memory)).records
+    assert record.node == "w2" and "talos-stacks wipe" in record.way_out
+
+
+async def test_kubeadm_machine_at_the_address_of_its_successor_is_left_out(memory):
+    memory.kubernetes.cordon("w1", CORDON)
+    memory.kubernetes.nodes["w1"]["status"]["nodeInfo"]["osImage"] = "Ubuntu 24.04"
+    assert (await read(memory)).records == []
+
+
+async def test_silence_is_not_taken_for_no_records(memory):
+    memory.fail("list nodes", HttpError(403))
+    assert isinstance(await due(memory), Unknown)
+
+
+async def test_record_of_a_check_that_is_turned_off_is_not_due(memory):
+    await leave_every_record(memory)
+    assert {record.kind for record in await due(memory, soak=60)} == set(Work)
+    without = await due(memory, workloadCheck={"enabled": False})
+    assert {record.kind for record in without} == set(Work) - {Work.SOAK, Work.WORKLOADS}
+
+
+async def test_record_of_a_held_node_waits_for_the_end_of_the_hold(memory):
+    for name in ("w1", "w2"):
+        memory.kubernetes.annotations(name)[UNVERIFIED] = "true"
+    held, other = await due(memory, held=["w1"])
+    assert held.is_held and "hold" in held.way_out and not other.is_held
+
+
+@pytest.mark.parametrize(("is_held", "is_updating"), [(False, False), (True, False), (False, True)])
+def test_status_names_the_record(memory, is_held, is_updating, monkeypatch):
+    monkeypatch.setattr(DesiredState, "certificate_expiries", lambda _: {})
+    monkeypatch.setattr(DesiredState, "pending_changes", lambda *_: ())
+    topology, record = topology_of(memory), replace(RECORD, is_held=is_held)
+    reports = {node.name: NodeReport("no connection") for node in topology.nodes}
+    observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {}, open_records=(record,))
+    status = Status.of("lab", DesiredState(topology, DeployedState(), {}), observed, lambda: is_updating)
+    assert (str(record) in status.findings, str(record) in status.notes) == (not (is_held or is_updating), is_held)
+    assert status.unfinished == (record.to_json(),)
+
+
+@pytest.mark.parametrize(
+    ("answer", "message"), [([RECORD], "w1: the shop is missing"), (Unknown("", ""), "not checked")]
+)
+def test_doctor_names_the_record_and_blocks_no_repair(answer, message, monkeypatch):
+    monkeypatch.setattr("talos_stacks.cli.commands.doctor.deployed_nodes.find_open_records", lambda *_: answer)
+    (diagnosis,) = _check_open_records(None, None)
+    assert diagnosis.state == "notice" and diagnosis.message.startswith(message)
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_preview_with_a_record_does_not_say_that_nothing_is_to_do(is_held):
+    record = replace(RECORD, is_held=is_held)
+    preview = Preview("lab", report=ProgramReport(unfinished=[record]))
+    verdicts = [
+        [*text.lines(preview)][-1],
+        [*markdown.lines(preview)][1],
+        all_stacks._format_stack(all_stacks._entry(preview)),
+    ]
+    assert ["no changes" in verdict for verdict in verdicts] == [is_held] * 3
+    assert preview.needs_update is not is_held
+    assert json_format.to_json(preview)["unfinished"] == [record.to_json()]
