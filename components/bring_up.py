@@ -340,6 +340,7 @@ class BringUp(pulumi.ComponentResource):
             options,
             secrets=args.secrets,
             begun=begun,
+            is_resumed=deployed.begun.is_unfinished,
         )
 
     def _is_new_cluster(self, bootstrap_id: pulumi.Output[str]) -> pulumi.Input[bool]:

@@ -11,27 +11,24 @@ _DAEMON_SET = "/apis/apps/v1/namespaces/kube-system/daemonsets/agent"
 
 
 async def change_daemon_set(kubeconfig: str) -> str:
-    """Start a rolling update, and return what it waits for."""
+    """Start a rolling update while one Node is down, and return what it waits for."""
     async with connect(kubeconfig) as client:
         for version in ("old", str(time.time())):
             spec = {"template": {"metadata": {"labels": {"version": version}}}}
             await client.apply(_DAEMON_SET, {"metadata": {"name": "agent"}, "spec": spec}, "chaos")
-        return await _pending_reason(client)
+        return await rollouts.read_pending_reason(client, _DAEMON_SET, down=1, require_available=True)
 
 
 async def wait_for_daemon_set(client: Client, within: float) -> None:
     """Wait for the DaemonSet, if there is one, as the manifest step does."""
 
     async def is_rolled_out() -> bool:
-        return not await _pending_reason(client)
+        # The mini API server has no pods for a DaemonSet, so the status alone decides.
+        down = await rollouts.count_unavailable_nodes(client) or 0
+        return not rollouts.pending_reason(await client.get(_DAEMON_SET), down=down, require_available=True)
 
     with unless_not_found():
         await until(is_rolled_out, "the DaemonSet to roll out", within)
-
-
-async def _pending_reason(client: Client) -> str:
-    down = await rollouts.count_unavailable_nodes(client) or 0
-    return await rollouts.read_pending_reason(client, _DAEMON_SET, down=down, require_available=True)
 
 
 async def assert_no_node_is_cut_off(client: Client) -> None:

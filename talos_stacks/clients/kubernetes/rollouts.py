@@ -1,12 +1,18 @@
-"""Rollout status of Deployments, DaemonSets and StatefulSets."""
+"""Rollout status of Deployments, DaemonSets and StatefulSets.
 
+The rules are those of `kubectl rollout status` (pkg/polymorphichelpers/rollout_status.go), except that a StatefulSet's
+pods must be available and not only ready, and that a Deployment may still finish after its progress deadline.
+"""
+
+from talos_stacks.clients.kubernetes import pods
 from talos_stacks.clients.kubernetes.client import Client
+from talos_stacks.clients.kubernetes.controllers import Controller, Controllers
 from talos_stacks.clients.kubernetes.nodes import nodes
-from talos_stacks.clients.kubernetes.objects import Object
+from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.findings import join_names
 
 _COUNTS = {
-    # Status fields for the desired, updated and available pods.
+    # Status fields for the existing, updated and available pods. Each counts old pods too, except the second.
     "Deployment": ("replicas", "updatedReplicas", "availableReplicas"),
     "DaemonSet": ("desiredNumberScheduled", "updatedNumberScheduled", "numberAvailable"),
     "StatefulSet": ("replicas", "updatedReplicas", "availableReplicas"),
@@ -29,19 +35,39 @@ def has_rolling_update(workload: Object) -> bool:
 async def read_pending_reason(client: Client, path: str, *, down: int, require_available: bool) -> str:
     """Return the ``pending_reason`` of the workload at a path, with the dead Nodes that can hold up a DaemonSet.
 
-    The pod on such a Node never terminates, so the DaemonSet controller does not pass over it.
+    The pod on such a Node never terminates, so the DaemonSet controller does not pass over it. ``down`` is the number
+    of unavailable Nodes. They excuse only the pods that they can hold up.
     """
     workload = await client.get(path)
-    reason = pending_reason(workload, down=down, require_available=require_available)
-    if not (reason and down and workload["kind"] == "DaemonSet"):
+    reason = pending_reason(workload, down=0, require_available=require_available)
+    if not (reason and down):
         return reason
-    dead = await dead_nodes(client)
+    excused = min(down, await _count_stranded_pods(client, workload))
+    reason = pending_reason(workload, down=excused, require_available=require_available)
+    has_old_pods = pending_reason(workload, down=excused, require_available=False)
+    dead = await dead_nodes(client) if has_old_pods and workload["kind"] == "DaemonSet" else []
     if not dead:
         return reason
     return (
         f"{reason}, and a pod on a dead Node counts against its maxUnavailable: repair {join_names(dead, limit=5)},"
         " or set `retire: true`, which gives up the node's local data (docs/how-to/dead-node.md)"
     )
+
+
+async def _count_stranded_pods(client: Client, workload: Object) -> int:
+    """Return how many of a workload's pods have no ready Node to run on, or 0 if another pod is to blame too."""
+    ready = {node.name for node in await nodes(client) if node.ready}
+    reference = Reference(workload["kind"], workload["metadata"]["namespace"], workload["metadata"]["name"], "apps")
+    stranded = 0
+    async for pod in Controllers(client).pods(reference, Controller(reference, workload).selector):
+        if pods.is_finished(pod):
+            continue
+        node = pod["spec"].get("nodeName")
+        if pods.is_unschedulable(pod) or (node and node not in ready):
+            stranded += 1
+        elif not pods.is_serving(pod):
+            return 0
+    return stranded
 
 
 async def dead_nodes(client: Client) -> list[str]:
@@ -52,14 +78,28 @@ async def dead_nodes(client: Client) -> list[str]:
 def pending_reason(workload: Object, *, down: int, require_available: bool) -> str:
     """Return why a rollout is incomplete, or "". With ``require_available``, the pods must also be available.
 
-    ``down`` is the number of unavailable Nodes. That many pods may be missing.
+    ``down`` is the number of pods that may be missing or outdated.
     """
-    status, fields = workload.get("status") or {}, _COUNTS[workload["kind"]]
-    desired, updated, available = (int(status.get(key) or 0) for key in fields)
-    if workload["kind"] != "DaemonSet":
-        desired = int(workload["spec"].get("replicas", 1))
+    kind, status = workload["kind"], workload.get("status") or {}
     if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):
         return "its controller has not observed the change yet"
-    if updated < desired - down:
-        return f"{updated} of {desired} pods are updated"
-    return f"{available} of {desired} pods are available" if require_available and available < desired - down else ""
+    existing, updated, available = (int(status.get(key) or 0) for key in _COUNTS[kind])
+    desired = existing if kind == "DaemonSet" else int(workload["spec"].get("replicas", 1))
+    kept = min(_partition(workload), desired)
+    if updated < desired - kept - down:
+        reason = f"{updated} of {desired - kept} pods are updated"
+        if kind == "StatefulSet" and available < existing:
+            reason += ", and it replaces no pod while one is not ready; once its manifest is correct, delete that pod"
+        return reason
+    # An old pod runs until its successor is available, and counts as available itself.
+    if existing - updated > kept + down:
+        return f"{existing - updated - kept} of its {existing} pods are still the old ones"
+    if require_available and available < desired - down:
+        return f"{available} of {desired} pods are available"
+    return ""
+
+
+def _partition(workload: Object) -> int:
+    """Return how many pods of a StatefulSet keep their old template on purpose."""
+    strategy = workload["spec"].get("updateStrategy") or {}
+    return int((strategy.get("rollingUpdate") or {}).get("partition", 0))

@@ -1,12 +1,14 @@
 """Sync the manifests that the control planes list to Kubernetes. Every retry starts from the live state."""
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Mapping, Sequence, Set
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
+from typing import Any
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.manifests import name_of
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, warn
@@ -16,7 +18,7 @@ from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desi
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.released import Released
-from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
+from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests, is_synced
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 
@@ -24,22 +26,30 @@ MANUAL = "docs/how-to/manifests.md#object-ownership"
 
 
 async def sync_manifests(
-    manifests: Manifests, credentials: Credentials, report: Report, *, prunes: bool
+    manifests: Manifests,
+    credentials: Credentials,
+    report: Report,
+    *,
+    prunes: bool,
+    state: Mapping[str, Any] | None = None,
 ) -> dict[str, str]:
     """Apply the manifests, prune, and wait for rollouts. Raises OperationError.
 
     Returns the drift that is left for the next update, by object or node. Without ``prunes``, that includes the objects
-    that would have been deleted.
+    that would have been deleted. ``state`` is what the last sync that finished has stored.
     """
     async with operation_context(manifests.timeout, credentials, report) as (client_pool, wait_options):
-        return await _Sync(manifests, client_pool, wait_options).run(prunes=prunes)
+        return await _Sync(manifests, state or {}, client_pool, wait_options).run(prunes=prunes)
 
 
 class _Sync:
     """The sync of one cluster, with the results of its latest attempt."""
 
-    def __init__(self, manifests: Manifests, client_pool: ClientPool, wait_options: WaitOptions) -> None:
+    def __init__(
+        self, manifests: Manifests, state: Mapping[str, Any], client_pool: ClientPool, wait_options: WaitOptions
+    ) -> None:
         self._manifests = manifests
+        self._state = state
         self._secrets = secret_references(manifests)
         self._client_pool = client_pool
         self._wait_options = wait_options
@@ -111,22 +121,43 @@ class _Sync:
 
     async def _rolled_out(self, api: Client) -> str:
         down = await rollouts.count_unavailable_nodes(api)
-        missing: dict[Reference, str] = {}
-        for reference, (path, live) in self._outcome.live.items() if down is not None else ():
-            if rollouts.has_rolling_update(live):
-                missing[reference] = await rollouts.read_pending_reason(
-                    api, path, down=down or 0, require_available=reference in self._changed
-                )
-        pending = {reference: reason for reference, reason in missing.items() if reason}
-        if pending and self._manifests.held and all(reference.kind == "DaemonSet" for reference in pending):
-            dead = await rollouts.dead_nodes(api)
-            if dead and set(dead) <= set(self._manifests.held):
-                warn(
-                    self._wait_options.report,
-                    f"not waiting for a rollout that a held node can stop: {format_reasons(pending)}",
-                )
-                return ""
-        return format_reasons(pending)
+        if down is None:
+            return ""
+        workloads = [
+            reference for reference, (_, live) in self._outcome.live.items() if rollouts.has_rolling_update(live)
+        ]
+        unfinished = await self._read_pending(api, workloads, down=0)
+        pending = await self._read_pending(api, unfinished, down=down) if down else unfinished
+        if pending and not await self._can_held_node_stop(api, pending):
+            return format_reasons(pending)
+        if unfinished:
+            node = "a held node" if pending else "an unavailable Node"
+            reasons = format_reasons(unfinished | pending)
+            warn(self._wait_options.report, f"not waiting for a rollout that {node} can stop: {reasons}")
+        return ""
+
+    async def _read_pending(self, api: Client, workloads: Iterable[Reference], *, down: int) -> dict[Reference, str]:
+        pending = {}
+        for reference in workloads:
+            path, _ = self._outcome.live[reference]
+            is_changed = self._is_changed(reference)
+            if reason := await rollouts.read_pending_reason(api, path, down=down, require_available=is_changed):
+                pending[reference] = reason
+        return pending
+
+    def _is_changed(self, reference: Reference) -> bool:
+        """Return whether this sync has changed an object, or an earlier attempt may have done so."""
+        if reference in self._changed or str(reference) in (self._state.get("drift") or {}):
+            return True
+        if not (self._manifests.is_resumed and self._state):  # Without a state, Talos has just created the objects.
+            return False
+        return not is_synced(name_of(self._desired[reference].manifest), self._manifests, self._state)
+
+    async def _can_held_node_stop(self, api: Client, pending: Iterable[Reference]) -> bool:
+        if not self._manifests.held or any(reference.kind != "DaemonSet" for reference in pending):
+            return False
+        dead = await rollouts.dead_nodes(api)
+        return bool(dead) and set(dead) <= set(self._manifests.held)
 
     def _report_taken_over(self) -> None:
         """Report the manifests that other tools have taken over, and the skipped objects of each manifest and tool."""

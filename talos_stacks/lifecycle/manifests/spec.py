@@ -15,6 +15,8 @@ ADDED, CHANGED, REMOVED = "added", "changed", "removed"
 UNLISTED = "is no longer in any manifest and will be deleted"
 INVENTORIED = "belongs to the bootstrap only and will leave the inventory, but not the cluster"
 STAGED = "has different manifests staged for its next boot"
+HIDDEN = "(secret "
+"""The start of the key that stands for a manifest whose name is a secret."""
 HELD = "held"
 """The property with the held nodes."""
 
@@ -33,6 +35,7 @@ class Manifests(ResourceInputs):
         cluster_exists: Whether the cluster was bootstrapped before this update.
         held: The held nodes. A DaemonSet's rolling update can stop at one that is dead.
         released: The manifests that belong to the bootstrap only, each as a JSON list of its objects' identities.
+        is_resumed: Whether the last update is unfinished, and so may have applied more than the state has.
     """
 
     control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
@@ -44,6 +47,7 @@ class Manifests(ResourceInputs):
     cluster_exists: bool = field(default=True, metadata=wire("living", bool))
     held: Sequence[str] = field(default=(), metadata=wire(HELD, list, optional=True))
     released: Mapping[str, str] | None = field(default=None, metadata=wire("released", dict, optional=True))
+    is_resumed: bool = field(default=False, metadata=wire("resumed", bool, optional=True))
 
     @property
     def released_objects(self) -> dict[str, list[Mapping[str, Any]]]:
@@ -119,6 +123,17 @@ def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, st
     if released_control_planes(state, inputs):
         diffs[HELD] = CHANGED if inputs.get(HELD) else REMOVED
     return diffs
+
+
+def is_synced(name: str, manifests: Manifests, state: Mapping[str, Any]) -> bool:
+    """Return whether the last sync that finished had a manifest as it is now."""
+    before = state.get("manifests") or {}
+    if name in manifests.texts:
+        return before.get(name) == manifests.texts[name]
+    # It is one of Talos's own, or one whose name is a secret.
+    hidden = {key: text for key, text in manifests.texts.items() if key.startswith(HIDDEN)}
+    is_same_talos = (state.get("talos"), state.get("settings")) == (manifests.talos, manifests.settings)
+    return is_same_talos and hidden.items() <= before.items()
 
 
 def released_control_planes(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:

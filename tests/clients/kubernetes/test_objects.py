@@ -1,10 +1,10 @@
-"""API discovery, Talos's inventory, field managers and rollout status."""
+"""API discovery, Talos's inventory and field managers."""
 
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.clients.kubernetes import KubernetesError, inventory, managers, rollouts
+from talos_stacks.clients.kubernetes import KubernetesError, inventory, managers
 from talos_stacks.clients.kubernetes.client import Cause
 from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
@@ -106,45 +106,7 @@ async def test_namespace_content_ignores_builtin_and_owned_objects() -> None:
         assert await find_contained_object(client, store.objects["/api/v1/namespaces/web"]) == "ConfigMap precious"
 
 
-def deployment(updated: int, available: int, observed: int = 2) -> Json:
-    status = {"observedGeneration": observed, "updatedReplicas": updated, "availableReplicas": available}
-    return {"kind": "Deployment", "metadata": {"generation": 2}, "spec": {"replicas": 3}, "status": status}
-
-
-@pytest.mark.parametrize(
-    ("workload", "down", "serves", "expected"),
-    [
-        (deployment(3, 3), 0, True, ""),
-        (deployment(3, 3, observed=1), 0, False, "its controller has not observed the change yet"),
-        (deployment(1, 3), 0, False, "1 of 3 pods are updated"),
-        (deployment(3, 2), 0, True, "2 of 3 pods are available"),
-        (deployment(3, 2), 0, False, ""),
-        (deployment(3, 2), 1, True, ""),
-    ],
-)
-def test_rollout_status_allows_for_unavailable_nodes(workload: Json, down: int, serves: bool, expected: str) -> None:
-    assert (
-        rollouts.has_rolling_update(workload)
-        and rollouts.pending_reason(workload, down=down, require_available=serves) == expected
-    )
-
-
 async def test_throttled_listing_is_left_to_the_callers_retry() -> None:
     client = Mock(get=AsyncMock(side_effect=KubernetesError("cp1", 429, "storage is (re)initializing")))
     with pytest.raises(KubernetesError):
         await find_contained_object(client, {"kind": "Namespace", "metadata": {"name": "web"}})
-
-
-@pytest.mark.parametrize(
-    ("ready", "updated", "is_named"), [("Unknown", 1, True), ("False", 1, False), ("Unknown", 5, False)]
-)
-async def test_stuck_daemon_set_names_the_dead_node(ready: str, updated: int, is_named: bool) -> None:
-    store, path = Store(), "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"
-    store.put(
-        path, "DaemonSet", status={"desiredNumberScheduled": 6, "numberAvailable": 5, "updatedNumberScheduled": updated}
-    )
-    for name, status in {"cp-1": "True", "cp-3": ready}.items():
-        store.put(f"/api/v1/nodes/{name}", "Node", status={"conditions": [{"type": "Ready", "status": status}]})
-    async with store.client() as client:
-        reason = await rollouts.read_pending_reason(client, path, down=1, require_available=True)
-    assert ("repair cp-3, or set `retire: true`" in reason) == is_named

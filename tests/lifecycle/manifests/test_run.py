@@ -1,5 +1,6 @@
 """Syncing manifests from the control planes' lists to Kubernetes, and the cases in which nothing may be pruned."""
 
+import contextlib
 import copy
 import json
 from dataclasses import dataclass, field, replace
@@ -27,6 +28,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.bootstrap_manifests import BootstrapManifestsResource
+from talos_stacks.lifecycle.provider.resources.manifests import ManifestsResource
 from tests.clients.kubernetes.store import Json, Store
 from tests.docs.outputs import assert_documented
 
@@ -286,6 +288,62 @@ async def test_rollouts_are_only_awaited_with_a_ready_node(cluster: Cluster) -> 
         OperationError, match=r"waited .* for the manifests' workloads.*Deployment default/web: 0 of 1 pods"
     ):
         await cluster.sync()
+
+
+def add_unavailable_agent(cluster: Cluster, manifest: str) -> None:
+    """List a DaemonSet whose only pod is updated, and never becomes available."""
+    status = {"desiredNumberScheduled": 1, "updatedNumberScheduled": 1}
+    agent = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent"}, "spec": {}, "status": status}
+    cluster.control_planes["cp1"].lists[manifest] = [agent]
+    cluster.store.put(f"{NODES}/a", "Node", status={"conditions": [{"type": "Ready", "status": "True"}]})
+
+
+@pytest.mark.parametrize(
+    ("manifest", "stored", "is_resumed", "is_awaited"),
+    [
+        ("99-own", {"manifests": {"own": "before"}}, True, True),
+        ("99-own", {"manifests": {"own": "before"}}, False, False),
+        ("99-own", {"manifests": {"own": "now"}, "talos": "v1.13.0"}, True, False),
+        ("99-own", {"drift": {"DaemonSet default/agent": "differs"}}, False, True),
+        ("10-kube-proxy", {"talos": "v1.13.0"}, True, True),
+        ("10-kube-proxy", {"settings": "before"}, True, True),
+        ("10-kube-proxy", {"manifests": {"own": "before", "(secret 1)": "now"}}, True, False),
+        ("99-hidden", {"manifests": {"own": "now", "(secret 1)": "before"}}, True, True),
+    ],
+)
+async def test_repeated_sync_awaits_the_workloads_that_the_failed_one_may_have_changed(
+    cluster: Cluster, manifest: str, stored: Json, is_resumed: bool, is_awaited: bool
+) -> None:
+    add_unavailable_agent(cluster, manifest)
+    first = replace(cluster.manifests, texts={"own": "now", "(secret 1)": "now"})
+
+    async def update(manifests: Manifests) -> None:
+        call = Call(lambda: NO_CREDENTIALS, cluster.messages.append)
+        await ManifestsResource().update(first.properties() | stored, manifests.properties(), call)
+
+    failure = pytest.raises(OperationError, match="DaemonSet default/agent: 0 of 1 pods are available")
+    with failure:
+        await update(first)
+    with failure if is_awaited else contextlib.nullcontext():
+        await update(replace(first, is_resumed=is_resumed))
+
+
+async def test_resumed_first_update_does_not_await_the_workloads_that_talos_has_created(cluster: Cluster) -> None:
+    add_unavailable_agent(cluster, "99-own")
+    with pytest.raises(OperationError):
+        await cluster.sync()
+    inputs = replace(cluster.manifests, is_resumed=True).properties()
+    assert await ManifestsResource().create(inputs, Call(lambda: NO_CREDENTIALS, print)) == {"drift": None}
+
+
+async def test_rollout_that_an_unavailable_node_excuses_gets_a_warning(cluster: Cluster) -> None:
+    add_unavailable_agent(cluster, "99-own")
+    cluster.store.put(f"{NODES}/b", "Node", status={"conditions": [{"type": "Ready", "status": "Unknown"}]})
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "controller": True}
+    metadata = {"namespace": "default", "ownerReferences": [owner]}
+    cluster.store.put("/api/v1/namespaces/default/pods/agent-b", "Pod", metadata=metadata, spec={"nodeName": "b"})
+    await cluster.sync()
+    assert "an unavailable Node can stop: DaemonSet default/agent: 0 of 1 pods are available" in cluster.messages[-1]
 
 
 async def test_stuck_daemon_set_is_not_awaited_if_every_dead_node_is_held(cluster: Cluster, monkeypatch) -> None:

@@ -34,11 +34,11 @@ class ManifestsResource(Resource):
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Sync an existing cluster without pruning. In a new cluster, Talos creates the objects itself."""
-        return await self._sync(inputs, call, prunes=False) if Manifests.of(inputs).cluster_exists else {}
+        return await self._sync({}, inputs, call, prunes=False) if Manifests.of(inputs).cluster_exists else {}
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Sync the manifests, and prune the objects that none of them has anymore."""
-        return await self._sync(inputs, call, prunes=True)
+        return await self._sync(state, inputs, call, prunes=True)
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
@@ -48,9 +48,8 @@ class ManifestsResource(Resource):
         answer = await refresh.manifests(Manifests.of(state), call.credentials)
         return or_stored(answer, {}, "the state of the manifests", call.report)
 
-    async def _sync(self, inputs: Values, call: Call, *, prunes: bool) -> Values:
+    async def _sync(self, state: Values, inputs: Values, call: Call, *, prunes: bool) -> Values:
         from talos_stacks.lifecycle.manifests.run import sync_manifests
 
-        return {
-            "drift": await sync_manifests(Manifests.of(inputs), call.credentials, call.report, prunes=prunes) or None
-        }
+        drift = await sync_manifests(Manifests.of(inputs), call.credentials, call.report, prunes=prunes, state=state)
+        return {"drift": drift or None}

@@ -1,0 +1,84 @@
+"""The rollout rules, with the statuses that the real kube-controller-manager has reported."""
+
+import json
+
+import pytest
+
+from talos_stacks.clients.kubernetes.rollouts import has_rolling_update, pending_reason, read_pending_reason
+from tests.clients.kubernetes.store import Store
+from tests.contract.rollouts import RECORDING
+from tests.contract.rollouts.scenarios import HEALTHY, WITH_DEAD_NODE
+
+RECORDED = json.loads(RECORDING.read_text())
+PATH = "/apis/apps/v1/namespaces/default/workloads/web"
+
+
+def history(name):
+    """Return a workload with each of its statuses."""
+    return [RECORDED[name]["workload"] | {"status": status} for status in RECORDED[name]["statuses"]]
+
+
+def reason(workload, *, require_available=True):
+    return pending_reason(workload, down=0, require_available=require_available)
+
+
+async def read_with_dead_node(name, *, w2="Unknown", with_pods=True):
+    store = Store({PATH: history(name)[-1]})
+    for pod in RECORDED[name]["pods"] if with_pods else ():
+        store.objects[f"/api/v1/namespaces/default/pods/{pod['metadata']['name']}"] = pod
+    for node, ready in {"cp1": "True", "w1": "True", "w2": w2}.items():
+        store.put(f"/api/v1/nodes/{node}", "Node", status={"conditions": [{"type": "Ready", "status": ready}]})
+    async with store.client() as client:
+        return await read_pending_reason(client, PATH, down=1, require_available=True)
+
+
+@pytest.mark.parametrize("name", HEALTHY | WITH_DEAD_NODE)
+def test_rollout_finishes_if_kubectl_says_so_and_only_with_its_last_status(name):
+    *earlier, last = history(name)
+    assert has_rolling_update(last)
+    assert (not reason(last)) is RECORDED[name]["finishedForKubectl"]
+    assert [workload["status"] for workload in earlier if not reason(workload)] == []
+
+
+@pytest.mark.parametrize("name", ["deployment-of-one-broken", "deployment-past-deadline", "deployment-without-room"])
+def test_old_pod_is_awaited_even_if_this_update_has_not_changed_the_deployment(name):
+    assert "still the old ones" in reason(history(name)[-1], require_available=False)
+
+
+@pytest.mark.parametrize("name", ["deployment-recreated-broken", "daemonset-of-one-broken"])
+def test_unchanged_workload_does_not_have_to_be_available(name):
+    assert reason(history(name)[-1], require_available=False) == ""
+
+
+@pytest.mark.parametrize(("name", "is_advised"), [("statefulset-reverted", True), ("deployment-broken", False)])
+def test_reverted_statefulset_advises_deleting_the_pod_that_it_does_not_replace(name, is_advised):
+    assert ("delete that pod" in reason(history(name)[-1])) is is_advised
+
+
+@pytest.mark.parametrize("name", ["dead-deployment", "dead-daemonset-of-one", "dead-statefulset"])
+async def test_dead_node_excuses_the_pod_that_it_holds_up(name):
+    assert await read_with_dead_node(name) == ""
+
+
+@pytest.mark.parametrize("with_pods", [True, False])
+@pytest.mark.parametrize("name", ["dead-deployment-broken", "dead-daemonset-broken", "dead-statefulset-broken"])
+async def test_dead_node_excuses_no_pod_that_fails_elsewhere_or_does_not_exist_yet(name, with_pods):
+    pending = await read_with_dead_node(name, with_pods=with_pods)
+    assert pending and "retire" not in pending
+
+
+async def test_stranded_pod_does_not_hide_one_that_fails_on_a_ready_node(monkeypatch):
+    pods = json.loads(json.dumps(RECORDED["dead-deployment"]["pods"]))
+    (running,) = (pod for pod in pods if pod["spec"].get("nodeName") == "w1")
+    monkeypatch.setitem(RECORDED["dead-deployment"], "pods", pods)
+    running["status"]["conditions"] = [{"type": "Ready", "status": "False"}]
+    assert await read_with_dead_node("dead-deployment")
+    running["status"]["phase"] = "Failed"  # as after an eviction by the kubelet
+    assert await read_with_dead_node("dead-deployment") == ""
+
+
+@pytest.mark.parametrize(("ready", "is_named"), [("Unknown", True), ("False", False)])
+async def test_stuck_daemon_set_names_the_dead_node(ready, is_named):
+    pending = await read_with_dead_node("dead-daemonset", w2=ready)
+    assert pending.startswith("0 of 3 pods are updated")
+    assert ("repair w2, or set `retire: true`" in pending) is is_named
