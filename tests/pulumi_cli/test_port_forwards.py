@@ -13,6 +13,7 @@ import pytest
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.pulumi_cli import port_keeper, port_leases, recover
+from talos_stacks.pulumi_cli.engine import Engine
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
 from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, require_dead_holders
@@ -67,6 +68,15 @@ def test_ports_stay_open_until_the_pulumi_of_a_killed_command_has_exited(cloud, 
     monkeypatch.setattr(port_keeper, "is_running", is_running := Mock(side_effect=[True, True, False]))
     keeper = PortKeeper(cloud.stack, PortRequest(cloud.cluster, "not-a-key", Purpose.UPDATE), {})
     keeper.keep_for(4321)
+    keeper._process.communicate()
+    assert is_running.mock_calls == [call(4321)] * 3
+    assert asyncio.run(cloud.rules()) == set()
+
+
+def test_ports_stay_open_until_the_pulumi_of_a_failed_program_has_exited(cloud, monkeypatch):
+    monkeypatch.setattr(port_keeper, "is_running", is_running := Mock(side_effect=[True, True, False]))
+    engine = Engine(cloud.stack, {}, (4321,))
+    keeper = asyncio.run(PortKeeper.open(engine, cloud.cluster, "not-a-key", is_update=True))
     keeper._process.communicate()
     assert is_running.mock_calls == [call(4321)] * 3
     assert asyncio.run(cloud.rules()) == set()
@@ -158,6 +168,16 @@ async def test_lease_expires_unless_its_holder_renews_it(is_running, cloud, monk
             await update._hold(update._lease_kind)
     await (await cloud.opened()).close()
     assert len(await cloud.rules()) == (len(ALL_PORTS) + 1 if is_running else 0)
+
+
+async def test_lease_is_renewed_early_enough_for_a_clock_that_is_five_minutes_ahead(cloud, monkeypatch):
+    update = await cloud.opened(Purpose.UPDATE)
+    for minutes in (3, 6, 9):
+        set_clock_ahead(monkeypatch, minutes)
+        await update._hold(update._lease_kind)
+    set_clock_ahead(monkeypatch, 9 + 5)
+    await (await cloud.opened()).close()
+    assert await cloud.reachable() == ALL_PORTS
 
 
 async def test_recovery_closes_the_ports_of_a_killed_update_but_not_those_of_a_running_command(cloud, monkeypatch):

@@ -190,16 +190,16 @@ async def test_removals_do_not_begin_after_the_deadline(probe):
 
 
 @pytest.mark.parametrize(
-    ("leaving", "has_joined", "begins"),
-    [("old-cp", True, True), ("old-cp", False, False), ("old-worker", True, False)],
+    ("leaving", "joined", "begins"),
+    [("old-cp", CP3, True), ("old-cp", None, False), ("old-cp", "a1", False), ("old-worker", CP3, False)],
 )
-async def test_only_a_control_plane_whose_successor_has_joined_is_removed_late(probe, leaving, has_joined, begins):
-    update = Update(probe, {leaving: StepKind.REMOVAL}, new=[CP3])
+async def test_only_a_control_plane_whose_successor_has_joined_is_removed_late(probe, leaving, joined, begins):
+    update = Update(probe, {leaving: StepKind.REMOVAL}, new=[CP3, "a1"])
     limit = update.rollout.time_limit
     limit._control_planes = [*update.topology.controlplanes, SimpleNamespace(name="old-cp")]
-    if has_joined:
-        await update.begin(CP3, StepKind.JOIN)
-        await update.finish(CP3)
+    if joined:
+        await update.begin(joined, StepKind.JOIN)
+        await update.finish(joined)
     update.deadline.has_passed = True
     (error,) = await asyncio.gather(limit.before_removals(), return_exceptions=True)
     assert type(error) is (NoneType if begins else pulumi.RunError)

@@ -5,7 +5,9 @@ import pytest
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.errors import OperationError
-from tests.lifecycle.node_removal.in_memory import assert_rejected, remove
+from talos_stacks.lifecycle.node_removal.run import remove_node
+from talos_stacks.lifecycle.node_removal.steps import Erasure
+from tests.lifecycle.node_removal.in_memory import assert_rejected, membership, remove
 from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError
 
 
@@ -85,6 +87,28 @@ async def test_erased_machine_that_never_comes_back_may_be_at_a_dhcp_address(
     memory[name].aborted_resets = aborted_resets
     await remove(memory, name, reboot=reboot)
     assert any("DHCP" in line for line in memory.lines) is may_have_moved
+
+
+async def remove_machine_that_aborts_its_reset_and_then_dies(memory, *, may_be_dead):
+    memory["cp1"].aborted_resets = 1
+
+    def lose_power(*_):
+        memory["cp1"].power_off()
+        raise LostConnectionError
+
+    memory.after("Reset", lambda: memory.handlers.update(Reset=lose_power))
+    memory.clock.limit = 60
+    return await remove_node(membership(memory, "cp1"), memory.credentials, memory.report, may_be_dead=may_be_dead)
+
+
+async def test_aborted_reset_of_a_machine_that_then_dies_is_no_erasure(memory):
+    assert await remove_machine_that_aborts_its_reset_and_then_dies(memory, may_be_dead=True) is Erasure.NOT_SEEN
+
+
+async def test_machine_that_must_answer_keeps_its_member_if_it_dies_after_an_aborted_reset(memory):
+    with pytest.raises(OperationError, match="may still have its data"):
+        await remove_machine_that_aborts_its_reset_and_then_dies(memory, may_be_dead=False)
+    assert "cp1" in memory.etcd.names and "cp1" in memory.kubernetes.nodes
 
 
 async def test_reset_that_never_starts_is_not_repeated(memory):
