@@ -385,6 +385,9 @@ class DrainArgs:
     """How long to wait for pods to be evicted, in seconds, respecting disruption budgets. 0 skips the drain."""
     on_timeout: Literal["stop", "continue"] | None = field(default=None, metadata={"key": "onTimeout"})
     """What to do if pods remain after the timeout: uncordon the node and stop the update, or continue anyway."""
+    load_balancer_delay: int | None = field(default=None, metadata={"key": "loadBalancerDelay"})
+    """How long the cloud's load balancers get to remove a drained node before it goes down, in seconds. 0 leaves the
+    node in them."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -237,6 +237,9 @@ class Drain(Model):
     """How long to wait for pods to be evicted, in seconds, respecting disruption budgets. 0 skips the drain."""
     on_timeout: Literal["stop", "continue"] = "stop"
     """What to do if pods remain after the timeout: uncordon the node and stop the update, or continue anyway."""
+    load_balancer_delay: Annotated[Integer, Field(ge=0)] = 30
+    """How long the cloud's load balancers get to remove a drained node before it goes down, in seconds. 0 leaves the
+    node in them."""
 
 
 def _require_state(labels: tuple[str, ...]) -> tuple[str, ...]:

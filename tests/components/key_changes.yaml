@@ -77,7 +77,7 @@ stack:
     healthCheckTimeout: 7200
     workloadCheck: {enabled: true, excludeNamespaces: [ci], timeout: 900}
     tryTimeout: 120
-    drain: {timeout: 300, onTimeout: stop}
+    drain: {timeout: 300, onTimeout: stop, loadBalancerDelay: 30}
     reset: {systemLabelsToWipe: [STATE, EPHEMERAL], reboot: true}
     staged: false
     acceptQuorumLoss: false

@@ -15,6 +15,7 @@ from tests.components.options import cluster
 
 WORKER = "lab-worker-02"
 ROLLOUT = {"reset": {"systemLabelsToWipe": ["STATE"], "reboot": False}, "drain": {"timeout": 7}}
+NO_DELAY = {"drain": {"loadBalancerDelay": 0}}
 BMC = {"url": "https://192.0.2.9", "powerOff": True}
 
 
@@ -46,6 +47,14 @@ async def test_removal_uses_the_current_settings(monkeypatch, old, new, retires)
     config = removal_config(topology(new, retire=retires), state_of(topology(old)), [] if retires else [WORKER])
     await MembershipResource().delete(stored(topology(old)), Call(lambda: None, print, removal=json.loads(config)))
     assert run.remove_node.call_args.args[0].properties() == stored(topology(new))
+
+
+@pytest.mark.parametrize(("old", "new"), [({}, NO_DELAY), (NO_DELAY, {})])
+async def test_removal_uses_a_setting_whose_default_is_not_stored(monkeypatch, old, new):
+    monkeypatch.setattr(run, "remove_node", AsyncMock())
+    config = removal_config(topology(new, retire=True), state_of(topology(old)), [])
+    await MembershipResource().delete(stored(topology(old)), Call(lambda: None, print, removal=json.loads(config)))
+    assert run.remove_node.call_args.args[0].load_balancer_delay == topology(new).rollout.drain.load_balancer_delay
 
 
 def test_provider_changes_only_for_a_removal_with_other_settings():

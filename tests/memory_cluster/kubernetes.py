@@ -24,6 +24,7 @@ _BUILT_IN = (
     "rolebindings",
     "roles",
     "secrets",
+    "services",
     "statefulsets",
     "volumeattachments",
 )

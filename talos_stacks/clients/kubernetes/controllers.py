@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes.client import Client
-from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
+from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource, list_items
 from talos_stacks.clients.kubernetes.pods import Pod
 
 _PAGE = 250  # pods
@@ -127,14 +127,8 @@ class Controllers:
 
     async def pods(self, reference: Reference, selector: str, **query: str) -> AsyncIterator[Pod]:
         """Yield the pods of a controller, a page at a time. ``selector`` only narrows the search."""
-        query["limit"] = str(_PAGE)
         if selector:
             query["labelSelector"] = selector
-        while True:
-            page = await self._client.get(f"/api/v1/namespaces/{reference.namespace}/pods", **query)
-            for pod in page["items"]:
-                if reference in controllers_of(pod):
-                    yield pod
-            query["continue"] = (page.get("metadata") or {}).get("continue", "")
-            if not query["continue"]:
-                return
+        async for pod in list_items(self._client, f"/api/v1/namespaces/{reference.namespace}/pods", _PAGE, **query):
+            if reference in controllers_of(pod):
+                yield pod

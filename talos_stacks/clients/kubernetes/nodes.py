@@ -147,14 +147,16 @@ def _renew_time(lease: Mapping[str, Any]) -> float:
     return datetime.fromisoformat(renewed).timestamp() if renewed else 0.0
 
 
-async def annotate(client: Client, name: str, annotations: Mapping[str, str | None]) -> None:
-    """Set annotations on a Node. A value of None removes the annotation."""
-    await client.merge(f"{_NODES}/{name}", {"metadata": {"annotations": dict(annotations)}})
+async def annotate(
+    client: Client, name: str, annotations: Mapping[str, str | None], *, labels: Mapping[str, str | None] | None = None
+) -> None:
+    """Set annotations on a Node, and labels in the same request. A value of None removes the key."""
+    await client.merge(f"{_NODES}/{name}", {"metadata": _metadata(annotations, labels)})
 
 
 async def label(client: Client, name: str, labels: Mapping[str, str], owner: str) -> None:
     """Set labels on a Node, and the annotation ``owner`` to record that."""
-    await client.merge(f"{_NODES}/{name}", {"metadata": {"labels": dict(labels), "annotations": {owner: "true"}}})
+    await annotate(client, name, {owner: "true"}, labels=labels)
 
 
 async def cordon(client: Client, name: str, owner: str) -> None:
@@ -163,11 +165,18 @@ async def cordon(client: Client, name: str, owner: str) -> None:
     await client.merge(f"{_NODES}/{name}", patch)
 
 
-async def uncordon(client: Client, name: str, *annotations: str) -> None:
-    """Uncordon a Node and remove the given annotations. A missing Node is ignored."""
-    patch = {"metadata": {"annotations": dict.fromkeys(annotations)}, "spec": {"unschedulable": None}}
+async def uncordon(client: Client, name: str, *annotations: str, labels: Sequence[str] = ()) -> None:
+    """Uncordon a Node and remove the given annotations and labels. A missing Node is ignored."""
+    patch = {"metadata": _metadata(dict.fromkeys(annotations), dict.fromkeys(labels)), "spec": {"unschedulable": None}}
     with unless_not_found():
         await client.merge(f"{_NODES}/{name}", patch)
+
+
+def _metadata(annotations: Mapping[str, str | None], labels: Mapping[str, str | None] | None) -> dict[str, Any]:
+    metadata = {"annotations": dict(annotations)}
+    if labels:
+        metadata["labels"] = dict(labels)
+    return metadata
 
 
 async def delete(client: Client, name: str) -> None:

@@ -1,6 +1,6 @@
 """References to Kubernetes objects, and API discovery to find their paths."""
 
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -36,6 +36,18 @@ class Resource:
         """Return the path of one object, of the list in a namespace, or of the list in all namespaces."""
         scope = f"/namespaces/{namespace}" if self.namespaced and namespace else ""
         return f"{self.root}{scope}/{self.plural}{f'/{name}' if name else ''}"
+
+
+async def list_items(client: Client, path: str, page_size: int, **query: str) -> AsyncIterator[Object]:
+    """Yield the objects of a list, and request each page only when it is needed. Raises KubernetesError."""
+    query["limit"] = str(page_size)
+    while True:
+        page = await client.get(path, **query)
+        for item in page["items"]:
+            yield item
+        query["continue"] = (page.get("metadata") or {}).get("continue", "")
+        if not query["continue"]:
+            return
 
 
 class Objects:

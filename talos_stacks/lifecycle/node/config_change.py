@@ -48,7 +48,7 @@ class ConfigChange:
             self.prior = await stage_and_reboot(self._task, self._config, self._credentials, report)
         # Without a reboot, do not wait for the Kubernetes API: this config may be what repairs it.
         wait_options = self._wait_options if reasons else NODE_PROBE
-        self.is_uncordoned = await uncordon_node(self._task, self._credentials, wait_options)
+        self.is_uncordoned = await uncordon_node(self._task, self._credentials, wait_options, is_starting=True)
         return True
 
     async def _find_reboot_reasons(self, talos: Version, *, for_any_change: bool) -> list[str] | None:

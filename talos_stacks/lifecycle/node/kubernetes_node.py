@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
 from talos_stacks.clients.kubernetes.drain import has_workload_pods
 from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
@@ -34,7 +35,15 @@ from talos_stacks.health.workload.last_replicas import find_last_replicas, moves
 from talos_stacks.health.workload.probe import WorkloadProbe
 from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, TALOSCTL_CORDON, Marker, marker_in
+from talos_stacks.lifecycle.node import load_balancers
+from talos_stacks.lifecycle.node.annotations import (
+    ANNOTATION,
+    CORDON,
+    FOREIGN_CORDON,
+    TALOSCTL_CORDON,
+    Marker,
+    marker_in,
+)
 from talos_stacks.lifecycle.node.spec import NodeRef, Task
 from talos_stacks.program_report import ProgramReport, send
 
@@ -103,7 +112,7 @@ class MachineNode:
         await self._with_retries(annotate, wait_options)
 
     async def drain(self) -> None:
-        """Cordon and drain the Node. Call this inside ``uncordon_on_error``.
+        """Cordon and drain the Node, and take it out of load balancers. Call this inside ``uncordon_on_error``.
 
         If pods remain after the timeout, raise DrainError unless the stack file says to continue.
         """
@@ -118,6 +127,7 @@ class MachineNode:
                 raise
             warn(report, f"{error}; continuing anyway, as the stack file allows")
             self._has_pods_left = True
+            await self._leave_load_balancers(await self.read())
 
     async def require_other_replicas(self, *, before_drain: bool = False, kept: Collection[str] = ()) -> None:
         """Raise OperationError if erasing the machine would destroy a Longhorn volume.
@@ -196,7 +206,10 @@ class MachineNode:
     def describe_leftover_cordon(self, error: Exception) -> str:
         """Describe an uncordon that has failed."""
         name = self._task.machine.name
-        return f"{name}: may still be cordoned ({error}); run `kubectl uncordon {name}` or `talos-stacks up`"
+        return (
+            f"{name}: may still be cordoned ({error}); run `talos-stacks up`, or `kubectl uncordon {name}` if the"
+            " cluster has no cloud load balancer"
+        )
 
     async def _cordon_and_drain(self) -> None:
         async def cordon(client: Client) -> tuple[Client, Node]:
@@ -214,14 +227,38 @@ class MachineNode:
                 f" run `kubectl uncordon {node.name}` afterward",
             )
         if not self._task.drain_timeout:
+            await self._leave_load_balancers(node)
             return
         for _ in range(_DRAINS):
             await drain(client, node.name, timeout=self._task.drain_timeout, report=self._wait_options.report)
+            await self._leave_load_balancers(node)
             await self._wait_for_detach(client, node.name)
             client, node = await self._with_retries(cordon)
             if node.unschedulable:
                 return
         raise OperationError(f"{node.name}: something uncordons the Node during each drain; stop that, and try again")
+
+    async def _leave_load_balancers(self, node: Node | None) -> None:
+        """Label the Node, and give the cloud time to react, because no API reports when it has.
+
+        A later drain of the same outage, or the repetition of an interrupted one, waits only for the rest of that time.
+        """
+        machine, delay = self._task.machine, self._task.load_balancer_delay
+        if not (delay and node and node.provider_id):
+            return
+
+        async def exclude(client: Client) -> int | None:
+            return await load_balancers.exclude(client, await self._require_node(client))
+
+        try:
+            since = await self._with_retries(exclude)
+        except KubernetesError as error:  # For example, an admission policy may protect the labels of Nodes.
+            warn(self._wait_options.report, f"{label(machine)}: stays in the cloud's load balancers: {error}")
+            return
+        remaining = 0.0 if since is None else min(delay, since + delay - time.time())
+        if remaining > 0:
+            self._wait_options.report(progress.wait(machine, f"the load balancers to remove it ({remaining:.0f} s)"))
+            await asyncio.sleep(remaining)
 
     async def _wait_for_detach(self, client: Client, name: str) -> None:
         """Let the CSI volumes detach, so that their pods can start elsewhere while the node is down.
@@ -256,15 +293,22 @@ class MachineNode:
 
         await self._with_retries(clean_up)
 
-    async def release_cordon(self, wait_options: WaitOptions | None = None) -> None:
-        """Uncordon the Node if this provider cordoned it."""
+    async def release_cordon(self, wait_options: WaitOptions | None = None, *, is_starting: bool = False) -> bool:
+        """Uncordon the Node if this provider cordoned it, and return whether that cordon is gone.
 
-        async def uncordon(client: Client) -> None:
+        While a node ``is_starting``, it stays cordoned if we have taken it out of the load balancers. They would send
+        it requests at once, although Kubernetes schedules no pods on it before it is ready.
+        """
+
+        async def uncordon(client: Client) -> bool:
             node = await self._find(client)
             if node and CORDON in node.annotations:
+                if is_starting and load_balancers.excluded_since(node) is not None:
+                    return False
                 await lift_own_cordon(client, node)
+            return True
 
-        await self._with_retries(uncordon, wait_options)
+        return await self._with_retries(uncordon, wait_options)
 
     async def delete(self) -> None:
         """Delete the Node. If the machine joins again, it registers a new one."""
@@ -462,14 +506,16 @@ async def describe_absent_nodes(client: Client) -> str:
 async def lift_own_cordon(client: Client, node: Node, *annotations: str) -> bool:
     """Remove our cordon annotation and the given ones. Uncordon the Node, and return True, if its cordon is ours.
 
-    `kubectl uncordon` leaves our annotation, and the user may have cordoned the Node again since.
+    `kubectl uncordon` leaves our annotation, and the user may have cordoned the Node again since. In either case, the
+    same request returns the Node to the load balancers, if we have taken it out.
     """
-    is_ours = node.unschedulable and not node.has_foreign_cordon(CORDON)
-    await (
-        nodes.uncordon(client, node.name, CORDON, *annotations)
-        if is_ours
-        else nodes.annotate(client, node.name, dict.fromkeys((CORDON, *annotations)))
-    )
+    is_foreign = node.annotations.get(CORDON) == FOREIGN_CORDON or node.has_foreign_cordon(CORDON)
+    is_ours = node.unschedulable and not is_foreign
+    labels = [] if load_balancers.excluded_since(node) is None else [load_balancers.EXCLUDED]
+    if is_ours:
+        await nodes.uncordon(client, node.name, CORDON, *annotations, labels=labels)
+    else:
+        await nodes.annotate(client, node.name, dict.fromkeys((CORDON, *annotations)), labels=dict.fromkeys(labels))
     return is_ours
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from types import NoneType
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
 from talos_stacks.health.workload.spec import HealthChecks
@@ -14,6 +15,8 @@ _Node = TypeVar("_Node", bound="Node")
 
 HOLD = "hold"
 """The input with which a node has no diff, whatever a refresh has found."""
+LOAD_BALANCER_DELAY = "loadBalancerDelay"
+_DEFAULT_DELAY = 30.0  # seconds
 MAINTENANCE = "maintenance"
 """The stage of a machine without a config: it was reset, or another machine has taken its address."""
 
@@ -76,6 +79,14 @@ def _leaving_flag(machine: NodeRef) -> dict[str, bool]:
     return {"retire": True} if machine.retire else {}
 
 
+def _write_delay(seconds: float) -> dict[str, float]:
+    """The default is omitted, so that the states of earlier releases have no diff."""
+    return {} if seconds == _DEFAULT_DELAY else {LOAD_BALANCER_DELAY: seconds}
+
+
+_DELAY = WireFormat(
+    {LOAD_BALANCER_DELAY: (int, float, NoneType)}, lambda values: float(values[LOAD_BALANCER_DELAY]), _write_delay
+)
 CONTROL_PLANES = wire("controlPlanes", list, decode=_read_control_planes, encode=_write_control_planes)
 
 
@@ -103,6 +114,7 @@ class Task(NodeInputs):
         control_planes: All control planes, including the kubeadm ones during a migration.
         drain_timeout: With 0, the Node is cordoned but not drained.
         go_on_undrained: Continue if pods remain after the drain timeout.
+        load_balancer_delay: With 0, the Node stays in the cloud's load balancers.
         health_checks: Not a property, but provider configuration: a removal needs the current ones, not the stored.
     """
 
@@ -110,6 +122,7 @@ class Task(NodeInputs):
     timeout: float = field(metadata=wire_seconds("timeout"))
     drain_timeout: float = field(metadata=wire_seconds("drainTimeout"))
     go_on_undrained: bool = field(metadata=wire("goOnUndrained", bool))
+    load_balancer_delay: float = field(default=_DEFAULT_DELAY, kw_only=True, metadata={"wire": _DELAY})
     health_checks: HealthChecks = field(default=HealthChecks(), kw_only=True, metadata=NOT_STORED)
 
 

@@ -30,14 +30,15 @@ async def stage_and_reboot(task: Outage, configuration: str, credentials: Creden
     return outage.prior
 
 
-async def uncordon_node(task: Task, credentials: Credentials, wait_options: WaitOptions) -> bool:
-    """Remove the cordon of this or an earlier update. Return False if Kubernetes is unreachable.
+async def uncordon_node(
+    task: Task, credentials: Credentials, wait_options: WaitOptions, *, is_starting: bool = False
+) -> bool:
+    """Remove the cordon of this or an earlier update. Return False if it may still be there.
 
-    Like Talos, this uncordons before the node is ready. Kubernetes schedules no pods on an unready Node anyway.
+    That is so if Kubernetes is unreachable, or if the node ``is_starting`` and has to stay out of the load balancers.
     """
     async with wait_options.client_pool(credentials) as client_pool:
         try:
-            await MachineNode(task, client_pool, wait_options).release_cordon()
+            return await MachineNode(task, client_pool, wait_options).release_cordon(is_starting=is_starting)
         except (NotReady, KubernetesError):
             return False
-    return True

@@ -26,6 +26,7 @@ def task_fields(topology: Topology, node: Node | KubeadmNode, control_planes: Co
         "timeout": float(rollout.timeout),
         "drain_timeout": float(rollout.drain.timeout),
         "go_on_undrained": rollout.drain.on_timeout == "continue",
+        "load_balancer_delay": float(rollout.drain.load_balancer_delay),
         "health_checks": health_checks_of(topology),
     }
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import Task
+from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, Task
 from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.machine_identity import Roster
@@ -54,7 +54,17 @@ class Membership(Task):
         return {name: value for name, value in self.properties().items() if name in _REMOVAL_SETTINGS}
 
 
-_REMOVAL_SETTINGS = ("timeout", "drainTimeout", "goOnUndrained", "systemLabelsToWipe", "reboot", "poweredOff")
+OMITTED_SETTINGS = {LOAD_BALANCER_DELAY: None}
+"""The removal settings that are omitted at their defaults. These values override what an earlier update stored."""
+_REMOVAL_SETTINGS = (
+    "timeout",
+    "drainTimeout",
+    "goOnUndrained",
+    "systemLabelsToWipe",
+    "reboot",
+    "poweredOff",
+    *OMITTED_SETTINGS,
+)
 _IDENTITY = ("address", "machineType")
 """The properties that identify the machine. All others only configure its removal."""
 

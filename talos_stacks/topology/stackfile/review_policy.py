@@ -116,7 +116,7 @@ _CLUSTER = _keys(
     rollout=_keys(
         "applyMode rebootMode workersAtOnce soak timeout staged acceptQuorumLoss acceptUnreadableSecrets",
         after=_keys("stack soak"),  # A preview does not read these stacks.
-        drain=_keys("timeout onTimeout"),
+        drain=_keys("timeout onTimeout loadBalancerDelay"),
         healthCheckTimeout=Permission.ALLOWED,
         tryTimeout=Permission.ALLOWED,
         healthChecks=_keys("preset apiVersion kind namespace name labelSelector expr heartbeat holdFor"),

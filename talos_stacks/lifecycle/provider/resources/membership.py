@@ -11,7 +11,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import HOLD
 from talos_stacks.lifecycle.node_removal import spec
 from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
-from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.machine_identity import Roster
 from talos_stacks.pulumi_state import tokens
@@ -67,7 +67,8 @@ class MembershipResource(Resource):
         from talos_stacks.lifecycle.node_removal.run import is_up, remove_node, remove_old_name
 
         control_planes = self._merge_control_planes(state["controlPlanes"])
-        membership = Membership.of({**state, **call.removal, "controlPlanes": control_planes})
+        settings = {**OMITTED_SETTINGS, **call.removal} if call.removal else {}
+        membership = Membership.of({**state, **settings, "controlPlanes": control_planes})
         name = membership.machine.name
         reboot = membership.reboot and name not in membership.powered_off
         membership = replace(membership, health_checks=call.health_checks, retiring=self._retiring, reboot=reboot)
