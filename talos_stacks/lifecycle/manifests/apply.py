@@ -85,12 +85,14 @@ class Applier:
         new_kinds = {
             _defined_kind(item.object) for item in desired.values() if item.reference.kind == "CustomResourceDefinition"
         }
+        new_groups = {group for item in desired.values() for group in _groups_of_operator(item.object)}
         for reference, item in desired.items():
             if reference in removed:
                 continue
             resource = item.resource or (await self.objects.locate(item.object))[1]
             if resource is None:
-                errors = outcome.waiting if (reference.group, reference.kind) in new_kinds else outcome.rejected
+                is_expected = (reference.group, reference.kind) in new_kinds or reference.group in new_groups
+                errors = outcome.waiting if is_expected else outcome.rejected
                 errors[reference] = f"Kubernetes has no kind {reference.kind} in {item.object.get('apiVersion')}"
                 if reference in outcome.rejected:
                     outcome.not_found.add(reference)
@@ -186,6 +188,24 @@ class _TakenOverError(Exception):
 def _defined_kind(definition: Object) -> tuple[str, str]:
     spec = definition["spec"]
     return spec["group"], spec["names"]["kind"]
+
+
+def _groups_of_operator(item: Object) -> set[str]:
+    """Return the custom API groups in a ClusterRole that may create CRDs.
+
+    An operator such as Cilium's defines its kinds only when it starts, so its chart has no CRDs.
+    """
+    rules = item.get("rules") if item.get("kind") == "ClusterRole" else None
+    rules = [rule for rule in rules if isinstance(rule, dict)] if isinstance(rules, list) else []
+
+    def listed(rule: Object, key: str) -> list[str]:
+        return [str(value) for value in rule[key]] if isinstance(rule.get(key), list) else []
+
+    on_definitions = (rule for rule in rules if "customresourcedefinitions" in listed(rule, "resources"))
+    if not any({"create", "*"}.intersection(listed(rule, "verbs")) for rule in on_definitions):
+        return set()
+    groups = {group for rule in rules for group in listed(rule, "apiGroups")}
+    return {group for group in groups if "." in group and not group.endswith(".k8s.io")}
 
 
 def _encode_string_data(desired: dict[str, Any]) -> dict[str, Any]:

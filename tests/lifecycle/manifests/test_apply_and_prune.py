@@ -135,6 +135,21 @@ async def test_unavailable_server_and_pending_crd_are_retryable() -> None:
     assert "Pool a" in by_name((await applied(store, definition, pool)).waiting)
 
 
+@pytest.mark.parametrize(
+    ("verbs", "group", "is_expected"),
+    [(["create", "get"], "cilium.io", True), (["get"], "cilium.io", False), (["create"], "example.net", False)],
+)
+async def test_kind_that_an_operator_may_define_is_retryable(verbs: list[str], group: str, is_expected: bool) -> None:
+    rules = [
+        {"apiGroups": ["apiextensions.k8s.io"], "resources": ["customresourcedefinitions"], "verbs": verbs},
+        {"apiGroups": [group], "resources": ["pools"], "verbs": ["list"]},
+    ]
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "a"}}
+    pool = {"apiVersion": "cilium.io/v2", "kind": "Pool", "metadata": {"name": "a"}}
+    outcome = await applied(Store(), role | {"rules": rules}, pool)
+    assert "Pool a" in by_name(outcome.waiting if is_expected else outcome.rejected)
+
+
 async def test_secret_string_data_is_sent_as_data() -> None:
     store = Store()
     await applied(store, {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}, "stringData": {"b": "c"}})
