@@ -7,6 +7,7 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
 
+REGION_LABEL, ZONE_LABEL = "topology.kubernetes.io/region", "topology.kubernetes.io/zone"
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 """The taint with which a kubelet registers if it leaves its Node to a cloud controller manager."""
 

@@ -10,6 +10,7 @@ from collections.abc import Collection
 from talos_stacks.clients.kubernetes import Client, Node, nodes, unless_not_found
 from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
 from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
+from talos_stacks.clients.kubernetes.nodes import REGION_LABEL, ZONE_LABEL
 
 COPIED = "talos-stacks.dev/labels-copied"
 """Marks a Node that has got its labels, so that a label which the user removes later stays removed."""
@@ -22,6 +23,8 @@ _MACHINE_PREFIXES = (
     "feature.node.kubernetes.io/",
 )
 _CLOUD_PREFIXES = ("topology.", "failure-domain.", "node.kubernetes.io/instance-type")
+_PLACEMENT = (REGION_LABEL, ZONE_LABEL)
+"""A cloud controller or the user sets these. Proxmox VE's CSI driver lists them as its own, but only reads them."""
 _DISCOVERED = "nfd.node.kubernetes.io/feature-labels"
 """The annotation in which Node Feature Discovery lists its labels, including those that describe a GPU."""
 
@@ -50,5 +53,5 @@ async def _csi_labels(api: Client, old: Node) -> list[str]:
     """Return the labels that CSI drivers have set. A driver cannot register on a Node that has another value."""
     with unless_not_found():
         drivers = (await api.get(f"{_CSI_NODES}/{old.name}"))["spec"].get("drivers") or ()
-        return [key for driver in drivers for key in driver.get("topologyKeys") or ()]
+        return [key for driver in drivers for key in driver.get("topologyKeys") or () if key not in _PLACEMENT]
     return []

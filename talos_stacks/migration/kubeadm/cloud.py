@@ -5,6 +5,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from talos_stacks.clients.kubernetes.nodes import REGION_LABEL, ZONE_LABEL
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.control_plane import convert_cloud_provider
@@ -20,8 +21,8 @@ LISTS: Mapping[str, Mapping[str, str]] = {
 }
 """The Secrets with the cloud.conf of OpenStack's cloud controller, as its own manifests and Kubespray name them."""
 _CINDER_ZONE = "topology.cinder.csi.openstack.org/zone"
-_ZONE = ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone")
-_REGION = ("topology.kubernetes.io/region", "failure-domain.beta.kubernetes.io/region")
+_ZONE = (ZONE_LABEL, "failure-domain.beta.kubernetes.io/zone")
+_REGION = (REGION_LABEL, "failure-domain.beta.kubernetes.io/region")
 _FLAVOR = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
 _FLAVOR_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 """The cloud controller puts a flavor's ID into the label if its name is not a valid label value."""
@@ -74,6 +75,9 @@ def _report_lost_placement(nodes: list[Object], out: ConversionBuilder) -> None:
             out.change(node.location("spec", "providerID"), _provider_id(node), why)
         elif label and _provider_id(node):
             why = "create the Talos node in this zone, or pods may not reach their volumes"
+            out.change(node.location("metadata", "labels", label), labels_of(node)[label], why)
+        elif label:
+            why = "the Talos node inherits this label, so create it in this zone (on Proxmox VE, on this host)"
             out.change(node.location("metadata", "labels", label), labels_of(node)[label], why)
 
 

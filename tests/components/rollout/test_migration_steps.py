@@ -300,13 +300,13 @@ async def test_labels_that_describe_the_old_machine_or_are_configured_are_not_co
         "node.kubernetes.io/exclude-from-external-load-balancers": "",
         "nvidia.com/device-plugin.config": "shared",
     }
-    zone = {"topology.kubernetes.io/zone": "a"}
+    zone = {"topology.kubernetes.io/region": "r", "topology.kubernetes.io/zone": "a"}
     others = ("kubernetes.io/hostname", "feature.node.kubernetes.io/x", "nvidia.com/gpu.count", "openebs.io/nodename")
     steps.label("node-1", kept | zone | dict.fromkeys((*others, "tier", "own"), "old"))
     kubernetes = steps.memory.kubernetes
     kubernetes.annotations("node-1")["nfd.node.kubernetes.io/feature-labels"] = "x,nvidia.com/gpu.count"
     kubernetes.nodes["node-1"]["spec"]["providerID"] = "openstack:///1" if has_cloud else ""
-    drivers = [{"topologyKeys": ["openebs.io/nodename"]}, {"topologyKeys": None}]
+    drivers = [{"topologyKeys": ["openebs.io/nodename"]}, {"topologyKeys": None}, {"topologyKeys": list(zone)}]
     kubernetes.add("csinodes", {"metadata": {"name": "node-1"}, "spec": {"drivers": drivers}})
     steps.config = json.dumps({"version": "v1alpha1", "machine": {"nodeLabels": {"tier": "new"}}})
     await steps.before_removal("node-1")
