@@ -79,6 +79,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(gateway.check_certificates),
     ChangeRule(token_issuer.check_tokens_stay_valid),
     ChangeRule(cni.check_cni_change),
+    ChangeRule(cni.check_ports_in_use),
     ChangeRule(secrets_encryption.check_secrets_stay_readable),
     ChangeRule(disk_encryption.check_disk_keys),
     ChangeRule(kubernetes_upgrade.check_upgrade_path),

@@ -7,13 +7,22 @@ for such a change, so the update itself recreates neither the pods nor the rules
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.clients.talos.manifests import declared, settings_digest
+from talos_stacks.clients.talos.manifests import declared, digest, settings_digest
 from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.lifecycle.manifests.spec import HELD
-from talos_stacks.machineconfig.checks.waivers import CNI_CHANGE
+from talos_stacks.machineconfig.cilium.settings import Port
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.pod_network import FLANNEL, KUBE_PROXY, NetworkPart, network_parts, part_of_objects
+from talos_stacks.machineconfig.firewall import RuleSet, address_span
+from talos_stacks.machineconfig.ingress import CNI_CHANGE, SWITCH_PORTS, Ingress
+from talos_stacks.machineconfig.pod_network import (
+    FLANNEL,
+    KUBE_PROXY,
+    NetworkPart,
+    cilium_part,
+    network_parts,
+    part_of_objects,
+)
 from talos_stacks.releases.talos_features import has_manifest_inventory
 from talos_stacks.releases.versions import parse_tag
 
@@ -92,6 +101,48 @@ def check_cni_change(change: StackChange) -> Iterator[Finding]:
     return iter(merge_by_node(map(_finding, _switches(change))))
 
 
+def check_ports_in_use(change: StackChange) -> Iterator[Finding]:
+    """Reject a change of Cilium's settings that closes the port of its tunnel or its encryption.
+
+    The rules change before the agents restart, so the pods would lose their network in between.
+    """
+    topology = change.topology
+    if len(topology.nodes) == 1 or not (topology.firewall or topology.platform.has_security_groups):
+        return
+    for old, final in _changed_control_planes(change):
+        closed = _closed_ports(change, old, final)
+        if not closed or _restores_synced_cilium(change, final):
+            continue
+        message = f"a change of Cilium's settings closes {join_names(closed)} while its agents still use it"
+        afterward = f"and afterward {_REBOOT} ({_MANUAL})"
+        if all(port.number in SWITCH_PORTS for port in closed):
+            hint = f"waive this for one update, which keeps the port open, {afterward}"
+            yield Finding(Location(), message, hint, check=CNI_CHANGE)
+        else:
+            yield Finding(Location(), message, f"list the old and the new ports in network.cniPorts, {afterward}")
+        return
+
+
+def _restores_synced_cilium(change: StackChange, final: FinalConfig) -> bool:
+    """Return whether the files go back to the manifest that Kubernetes still has, after an update that stopped."""
+    synced, part = change.state.manifests_resource, cilium_part(final.configuration)
+    if synced is None or part is None:
+        return False
+    text = declared(final.text).manifests[part.manifest]
+    return (synced.output("manifests") or {}).get(part.manifest) in (text, digest((part.manifest, text)))
+
+
+def _closed_ports(change: StackChange, old: AppliedConfig, final: FinalConfig) -> list[Port]:
+    """Return the UDP ports that only the old settings need, and that are open now but not after the update."""
+    before, after = cilium_part(old.configuration), change.plan.cilium
+    if before is None or before.cilium is None or after is None:
+        return []
+    firewall, peer = RuleSet.of(old.configuration), address_span(final.node.address)
+    closed = Ingress(change.topology, final.node, after).closed_ports(before.cilium)
+    dropped = [port for port in closed if port.protocol == "udp" and port not in after.node_ports]
+    return [port for port in dropped if firewall.accepts(peer, port.number, port.protocol)]
+
+
 def describe_cni_change(change: StackChange) -> Iterator[str]:
     """Note what must follow a waived change of the pod network."""
     notes = (f"this update {switch.action}; afterward, {switch.next_steps}" for switch in _switches(change))
@@ -112,7 +163,15 @@ def _finding(switch: _Switch) -> Finding:
 
 
 def _switches(change: StackChange) -> Iterator[_Switch]:
-    """Yield the change of each control plane. Until the first update has finished, another CNI may be its repair."""
+    """Yield the change of each control plane."""
+    for old, final in _changed_control_planes(change):
+        switch = _compare(change, old, final)
+        if switch and not _restores_last_sync(change, old, final):
+            yield switch
+
+
+def _changed_control_planes(change: StackChange) -> Iterator[tuple[AppliedConfig, FinalConfig]]:
+    """Yield the old and the new configs. Until the first update has finished, another CNI may be its repair."""
     state = change.state
     if state.kubeconfig is None:
         return
@@ -120,10 +179,8 @@ def _switches(change: StackChange) -> Iterator[_Switch]:
     for old, node in change.control_planes:
         if node.hold or node.name in was_held:
             continue
-        final = change.render(node)
-        switch = _compare(change, old, final) if final else None
-        if switch and not _restores_last_sync(change, old, switch.final):
-            yield switch
+        if final := change.render(node):
+            yield old, final
 
 
 def _compare(change: StackChange, old: AppliedConfig, final: FinalConfig) -> _Switch | None:

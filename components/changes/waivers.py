@@ -12,6 +12,7 @@ from .change import StackChange
 _WAIVABLE = (
     token_issuer.check_tokens_stay_valid,
     cni.check_cni_change,
+    cni.check_ports_in_use,
     etcd_upgrade.check_version_steps,
     etcd_upgrade.check_applied_arguments,
     version_changes.waivable_version_changes,

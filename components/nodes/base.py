@@ -9,6 +9,7 @@ import pulumi
 
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding, Path, did_you_mean
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
@@ -82,6 +83,8 @@ class PlatformArgs:
     """The nodes that get another address in this update."""
     outage: HostOutage = field(default_factory=HostOutage, kw_only=True)
     """The hosts that are offline, and what this update gives up on them."""
+    cilium: CiliumSettings | None = field(default=None, kw_only=True)
+    """The settings of the Cilium in the stack's manifests, which the security groups follow."""
 
     def disk_image(self, node: NodeModel, image_format: str = "qcow2") -> DiskImage:
         """Return the image that a node's machine boots from."""

@@ -23,6 +23,7 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.diff import Change, parse_documents
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
 from talos_stacks.machineconfig.network_changes import (
     is_firewall_change,
     left_after_revert,
@@ -127,7 +128,11 @@ class NetworkGate(RolloutPart):
         from talos_stacks.lifecycle.node.pod_network import PodNetworkWatch  # not needed in a preview
 
         is_checked = self._topology.rollout.workload_check.enabled and not is_skipped()
-        if gate and is_checked and any(map(is_firewall_change, changes)):
+        is_needed = gate is not None and is_checked and any(map(is_firewall_change, changes))
+        if is_needed and is_cni_change_waived(self._topology):
+            # The new CNI starts during the trial, and takes the routes of the probe pods whatever the rules say.
+            pulumi.log.info(f"{node.name}: the pod network is not checked, because {CNI_CHANGE} is waived")
+        elif gate and is_needed:
             async with self._probing:
                 if self._reverted_on:
                     raise pulumi.RunError(f"stopped: {node.name} was not changed because {self._reverted_on} failed")

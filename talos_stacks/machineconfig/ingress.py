@@ -1,14 +1,29 @@
 """The ingress firewall rules of a node: which subnets may connect to which ports."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal
 
+from talos_stacks.machineconfig.cilium.settings import (
+    GENEVE_PORT,
+    HEALTH_PORT,
+    HUBBLE_PORT,
+    VXLAN_PORT,
+    WIREGUARD_PORT,
+    CiliumSettings,
+    Port,
+)
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.network import ClusterNetwork, CniPorts
 from talos_stacks.topology.settings import Firewall
-from talos_stacks.topology.workload_ports import resolve_names
+from talos_stacks.topology.workload_ports import port_range, resolve_names
+
+CNI_CHANGE = "cni-change"
+FLANNEL_PORT = 4789
+SWITCH_PORTS = (FLANNEL_PORT, GENEVE_PORT, VXLAN_PORT, WIREGUARD_PORT)
+"""The UDP ports that are open while `cni-change` is waived. Running pods use the old one until their node reboots."""
 
 Subnets = tuple[IPv4Network | IPv6Network, ...]
 _ALLOW_ALL = {
@@ -25,8 +40,8 @@ class Opening:
     name: str
     ports: tuple[int | str, ...]
     subnets: Subnets
-    protocol: Literal["tcp", "udp", "ipip"] = "tcp"
-    """The ipip protocol has no ports."""
+    protocol: Literal["tcp", "udp", "ipip", "esp"] = "tcp"
+    """The protocols ipip and esp have no ports, and only security groups can admit them."""
 
 
 @dataclass(frozen=True)
@@ -35,6 +50,8 @@ class Ingress:
 
     topology: Topology
     node: Node
+    cilium: CiliumSettings | None = None
+    """The settings of the Cilium in the stack's manifests, if it has one."""
 
     @property
     def rules(self) -> tuple[Opening, ...]:
@@ -51,6 +68,11 @@ class Ingress:
         """The Talos API. Operators need it, and so do the nodes, because control plane nodes proxy API calls."""
         return Opening("talos-api", (TALOS_API_PORT,), _unique(self.topology.network.nodes, self._firewall.talos_api))
 
+    def closed_ports(self, cilium: CiliumSettings) -> list[Port]:
+        """Return the ports between nodes that a Cilium needs and that stay closed, unless `cni-change` is waived."""
+        opened = {"tcp": self._cni_ports.tcp, "udp": self._cni_ports.udp}
+        return [port for port in cilium.node_ports if port.number not in opened[port.protocol]]
+
     @property
     def _firewall(self) -> Firewall:
         return (
@@ -63,28 +85,55 @@ class Ingress:
         # The nodes, pods such as metrics-server, and external monitoring.
         yield Opening("kubelet", (10250,), _unique(network.nodes, network.pod_subnets, firewall.kubelet))
         yield from self._pod_network()
+        yield from self._cilium_clients()
         for name, workload in sorted(firewall.workloads.items()):
             sources = _unique(network.nodes, network.pod_subnets, workload.sources)
-            if workload.tcp:
-                yield Opening(f"workload-{name}-tcp", resolve_names(workload.tcp), sources)
-            if workload.udp:
-                yield Opening(f"workload-{name}-udp", resolve_names(workload.udp), sources, "udp")
+            tcp, udp = resolve_names(workload.tcp), resolve_names(workload.udp)
+            yield from _openings_with_ports(f"workload-{name}", tcp, udp, sources)
 
     def _pod_network(self) -> Iterator[Opening]:
         """Yield the CNI ports. Traffic between pods on different nodes comes from a node address."""
         network, nodes = self.topology.network, _unique(self.topology.network.nodes)
-        if cni_ports := network.cni_ports:
-            if cni_ports.tcp:
-                yield Opening("pod-network-tcp", cni_ports.tcp, nodes)
-            if cni_ports.udp:
-                yield Opening("pod-network-udp", cni_ports.udp, nodes, "udp")
-            if cni_ports.ipip:
+        ports = _base_ports(network)
+        if network.cni_ports:
+            yield from _openings_with_ports("pod-network", ports.tcp, ports.udp, nodes)
+            if ports.ipip:
                 yield Opening("pod-network-ipip", (), nodes, "ipip")
-        elif network.cni == "flannel":
-            yield Opening("pod-network-vxlan", (4789,), nodes, "udp")
-        else:  # With cni: none, assume Cilium: VXLAN, health checks and Hubble.
-            yield Opening("pod-network-vxlan", (8472,), nodes, "udp")
-            yield Opening("pod-network-health", (4240, 4244), nodes)
+        else:
+            yield Opening("pod-network-vxlan", ports.udp, nodes, "udp")
+            if ports.tcp:
+                yield Opening("pod-network-health", ports.tcp, nodes)
+            tcp, udp = _beyond(ports.tcp, self._cni_ports.tcp), _beyond(ports.udp, self._cni_ports.udp)
+            yield from _openings_with_ports("cilium", tcp, udp, nodes)
+        if self.cilium and self.cilium.has_ipsec and not self.topology.firewall:
+            yield Opening("cilium-ipsec", (), nodes, "esp")
+        if is_cni_change_waived(self.topology) and (others := _beyond(self._cni_ports.udp, SWITCH_PORTS)):
+            yield Opening(CNI_CHANGE, others, nodes, "udp")
+
+    def _cilium_clients(self) -> Iterator[Opening]:
+        """Yield the ports that pods connect to, unless ``firewall.workloads`` opens them already."""
+        network, workloads = self.topology.network, self._firewall.workloads.values()
+        ranges = [port_range(ports) for workload in workloads for ports in resolve_names(workload.tcp)]
+
+        def is_closed(port: int) -> bool:
+            return not any(port in ports for ports in ranges)
+
+        hubble = HUBBLE_PORT if HUBBLE_PORT in self._cni_ports.tcp else None
+        if self.cilium:
+            hubble = self.cilium.hubble_port
+        # Hubble Relay first asks the agent on its own node. No security group sees that connection.
+        if hubble and is_closed(hubble) and self.topology.firewall:
+            yield Opening("cilium-hubble", (hubble,), _unique(network.pod_subnets))
+        if self.cilium and (metrics := tuple(filter(is_closed, self.cilium.metrics_ports))):
+            yield Opening("cilium-metrics", metrics, _unique(network.nodes, network.pod_subnets))
+
+    @property
+    def _cni_ports(self) -> CniPorts:
+        """``network.cniPorts``, or else the default ports and those of Cilium's settings."""
+        network = self.topology.network
+        if self.cilium and not network.cni_ports:
+            return add_cilium_ports(_base_ports(network), self.cilium)
+        return _base_ports(network)
 
     def _control_plane_services(self) -> Iterator[Opening]:
         topology, network, firewall = self.topology, self.topology.network, self._firewall
@@ -98,6 +147,53 @@ class Ingress:
         balancers = [ip_network(address) for address in topology.api_server.load_balancers]
         clients = _unique(network.nodes, network.pod_subnets, balancers, firewall.kubernetes_api)
         yield Opening("kubernetes-api", (KUBERNETES_API_PORT,), clients)
+
+
+def is_cni_change_waived(topology: Topology) -> bool:
+    """Return whether the stack file accepts the outage of a change of the pod network."""
+    return any(waiver.check == CNI_CHANGE for waiver in topology.waivers)
+
+
+def add_cilium_ports(ports: CniPorts, cilium: CiliumSettings) -> CniPorts:
+    """Return CNI ports with those that Cilium's settings need."""
+    needed = {
+        protocol: [port.number for port in cilium.node_ports if port.protocol == protocol]
+        for protocol in ("tcp", "udp")
+    }
+    tcp = (*ports.tcp, *_beyond(ports.tcp, needed["tcp"]))
+    udp = (*ports.udp, *_beyond(ports.udp, needed["udp"]))
+    return ports.model_copy(update={"tcp": tcp, "udp": udp})
+
+
+def default_cni_ports(cni: str) -> CniPorts:
+    """Return the ports for a value of ``network.cni``. Without a CNI of Talos's, they are Cilium's default ones."""
+    if cni == "flannel":
+        return CniPorts.model_construct(udp=(FLANNEL_PORT,))
+    return CniPorts.model_construct(tcp=(HEALTH_PORT, HUBBLE_PORT), udp=(VXLAN_PORT,))
+
+
+def cni_ports_hint(network: ClusterNetwork, cilium: CiliumSettings) -> str:
+    """Return the advice that opens Cilium's ports. It closes none, because running pods may still use them."""
+    ports = add_cilium_ports(_base_ports(network), cilium)
+    ipip = ", ipip: true" if ports.ipip else ""
+    return f"set `network.cniPorts: {{ tcp: {list(ports.tcp)}, udp: {list(ports.udp)}{ipip} }}`"
+
+
+def _base_ports(network: ClusterNetwork) -> CniPorts:
+    return network.cni_ports or default_cni_ports(network.cni)
+
+
+def _beyond(opened: Collection[int], wanted: Iterable[int]) -> tuple[int, ...]:
+    return tuple(port for port in dict.fromkeys(wanted) if port not in opened)
+
+
+def _openings_with_ports(
+    name: str, tcp: tuple[int | str, ...], udp: tuple[int | str, ...], subnets: Subnets
+) -> Iterator[Opening]:
+    if tcp:
+        yield Opening(f"{name}-tcp", tcp, subnets)
+    if udp:
+        yield Opening(f"{name}-udp", udp, subnets, "udp")
 
 
 def _unique(*subnets: Iterable[IPv4Network | IPv6Network]) -> Subnets:

@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING
 
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machineconfig.bootstrap_manifests import ObjectsByManifest, bootstrap_objects
+from talos_stacks.machineconfig.cilium.discovery import find_cilium
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.contracts.defaults import without_defaults
 from talos_stacks.machineconfig.kubernetes_secrets import is_gitops_key
-from talos_stacks.machineconfig.manifests import build_manifest_patches
+from talos_stacks.machineconfig.manifests import ManifestPatches, build_manifest_patches
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.render import render_nodes
+from talos_stacks.machineconfig.render import render_node, render_nodes
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.unused_data import find_unused_data
@@ -62,6 +64,14 @@ class Plan:
     def bootstrap_objects(self) -> ObjectsByManifest:
         """The objects of ``bootstrap_manifests``, with placeholders for secrets. They must not be modified."""
         return bootstrap_objects(self.bootstrap_manifests, {})
+
+    @cached_property
+    def cilium(self) -> CiliumSettings | None:
+        """The settings of the Cilium in the stack's charts, manifest folders or patches, if it has one."""
+        nodes = (node for node in self.topology.controlplanes if node.name in self.patches)
+        return find_cilium(
+            self.topology, ((node, (*self.patches[node.name], *self.bootstrap_manifests)) for node in nodes)
+        )
 
     def final_config(self, node: Node) -> "FinalConfig | None":
         """Return a node's config with placeholders, or None if it cannot be built. It must not be modified."""
@@ -135,7 +145,8 @@ def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Pl
 
 def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = False) -> tuple[Plan, tuple[Finding, ...]]:
     schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
-    patches, findings, warnings = render_nodes(topology, sources)
+    manifests = build_manifest_patches(topology, sources, inline_secrets=inline_secrets)
+    patches, findings, warnings = render_nodes(topology, sources, _cilium_behind_firewall(topology, sources, manifests))
     for node in topology.nodes:
         if node.name in patches:
             patches[node.name] = without_defaults(topology, node, patches[node.name])
@@ -147,7 +158,6 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
             from talos_stacks.machineconfig.kernel_arguments import with_kernel_arguments  # imports the slow checks
 
             patches[node.name] = with_kernel_arguments(topology, node, patches[node.name])
-    manifests = build_manifest_patches(topology, sources, inline_secrets=inline_secrets)
     keys: list[Patch] = []
     for node in topology.controlplanes:
         if node.name in patches:
@@ -166,6 +176,19 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
         topology, schematics, patches, warned=warnings, secret_manifests=withheld, bootstrap_manifests=bootstrap
     )
     return plan, (*findings, *manifests.errors)
+
+
+def _cilium_behind_firewall(topology: Topology, sources: Sources, manifests: ManifestPatches) -> CiliumSettings | None:
+    """The rules of all nodes follow Cilium's settings, which a patch of the control planes may have."""
+    if topology.firewall is None:
+        return None
+    return find_cilium(
+        topology,
+        (
+            (node, (*render_node(topology, node, sources).patches, *manifests.inline, *manifests.bootstrap))
+            for node in topology.controlplanes
+        ),
+    )
 
 
 def _check(plan: Plan, findings: tuple[Finding, ...], sources: Sources) -> Plan:

@@ -1,15 +1,16 @@
 """Recognize what gives pods their network and their Services: the CNI, kube-proxy, and a replacement for kube-proxy.
 
-The results are fixed names and never text from a config, so a message can show them whatever secrets the config has.
+The names are fixed and never text from a config, so a message can show them whatever secrets the config has.
 """
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
@@ -30,7 +31,7 @@ _CNIS = {
 }
 _NAME = re.compile(rf"(?:kube-)?({'|'.join(_CNIS)})(?:-(?:agent|cni|ds|node|etcd|typha|vxlan|v?[0-9.]+))?")
 """The usual names of a CNI's DaemonSet, release and manifest file."""
-_MAY_MATTER = re.compile(r"DaemonSet|operator\.tigera\.io|kube-proxy-replacement")
+_MAY_MATTER = re.compile(rf"DaemonSet|operator\.tigera\.io|{CONFIG_MAP}")
 """Other manifests are not parsed, because a chart can have megabytes of CRDs."""
 _INLINE = ("cluster", "inlineManifests")
 _CNI_URLS = ("cluster", "network", "cni", "urls")
@@ -52,6 +53,8 @@ class NetworkPart:
     """kube-proxy, or the name of its replacement."""
     has_secret: bool = False
     """Whether a placeholder may hide what the manifest installs."""
+    cilium: CiliumSettings | None = None
+    """The settings, if the manifest has cilium-config."""
 
 
 def network_parts(config: Configuration) -> list[NetworkPart]:
@@ -63,14 +66,24 @@ def network_parts(config: Configuration) -> list[NetworkPart]:
         parts.append(NetworkPart(PROXY_DISABLED, service_proxy=KUBE_PROXY))
     for index, item in enumerate(config.find(*_INLINE) or ()):
         name, text = str(get(item, "name")), str(get(item, "contents") or "")
-        cni, service_proxy = _classify_text(name, text)
-        parts.append(NetworkPart((*_INLINE, index), name, cni, service_proxy, has_placeholder(text)))
+        parts.append(replace(_part_of_text(name, text), path=(*_INLINE, index)))
     return [*parts, *_external_parts(config)]
+
+
+def cilium_part(config: Configuration) -> NetworkPart | None:
+    """Return the manifest with cilium-config in a control plane's config. Of several, an update applies the last."""
+    return next((part for part in reversed(network_parts(config)) if part.cilium), None)
 
 
 def part_of_objects(path: Path, manifest: str, objects: _Objects) -> NetworkPart:
     """Return what a manifest that is in no machine config does for the pod network."""
-    return NetworkPart(path, manifest, *_classify(manifest, objects))
+    cni, service_proxy = _classify(manifest, objects)
+    cilium = CiliumSettings.first_in(objects)
+    if cilium and cilium.is_chained:
+        cni = ""
+    if cilium and cilium.replaces_kube_proxy:
+        service_proxy = "Cilium's kube-proxy replacement"
+    return NetworkPart(path, manifest, cni, service_proxy, cilium=cilium)
 
 
 def _external_parts(config: Configuration) -> Iterator[NetworkPart]:
@@ -83,12 +96,13 @@ def _external_parts(config: Configuration) -> Iterator[NetworkPart]:
 
 
 @lru_cache(maxsize=256)
-def _classify_text(manifest: str, text: str) -> tuple[str, str]:
+def _part_of_text(manifest: str, text: str) -> NetworkPart:
     if not _MAY_MATTER.search(text):
-        return _known_cni(manifest), ""
+        return NetworkPart((), manifest, _known_cni(manifest), has_secret=has_placeholder(text))
     from talos_stacks.clients.talos.manifests import parse_objects  # imports the slow Talos client
 
-    return _classify(manifest, [item for item in parse_objects(text) or () if isinstance(item, dict)])
+    objects = [item for item in parse_objects(text) or () if isinstance(item, dict)]
+    return replace(part_of_objects((), manifest, objects), has_secret=has_placeholder(text))
 
 
 def _classify(manifest: str, objects: _Objects) -> tuple[str, str]:
@@ -106,10 +120,6 @@ def _classify(manifest: str, objects: _Objects) -> tuple[str, str]:
                 service_proxy = "the kube-proxy of a manifest"
             elif "--run-service-proxy=true" in arguments:
                 service_proxy = "kube-router's service proxy"
-        elif item.get("kind") == "ConfigMap":  # Source: cilium-configmap.yaml in Cilium's chart
-            is_chained = is_chained or get(item, "data", "cni-chaining-mode") not in (None, "none", "portmap")
-            if get(item, "data", "kube-proxy-replacement") in ("true", "strict"):
-                service_proxy = "Cilium's kube-proxy replacement"
         elif is_calico_installation(item):
             cni = _CNIS["calico"]
             if get(item, "spec", "calicoNetwork", "linuxDataplane") == "BPF":

@@ -6,6 +6,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from talos_stacks.findings import Finding, Location, merge_by_node
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.placeholder import placeholder
@@ -21,7 +22,7 @@ _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
 
 
 def render_nodes(
-    topology: Topology, sources: Sources
+    topology: Topology, sources: Sources, cilium: CiliumSettings | None = None
 ) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...], tuple[Finding, ...]]:
     """Return the patches of each node that renders, by node name, then the errors and the warnings.
 
@@ -31,7 +32,7 @@ def render_nodes(
     findings: list[Finding] = []
     warnings: list[Finding] = []
     for node in topology.nodes:
-        rendered = render_node(topology, node, sources)
+        rendered = render_node(topology, node, sources, cilium)
         findings += rendered.findings
         warnings += rendered.warnings
         if not rendered.template_errors:
@@ -55,7 +56,7 @@ class RenderedNode:
         return (*self.layout_errors, *self.template_errors)
 
 
-def render_node(topology: Topology, node: Node, sources: Sources) -> RenderedNode:
+def render_node(topology: Topology, node: Node, sources: Sources, cilium: CiliumSettings | None = None) -> RenderedNode:
     """Render the patches of a node, from the most general layer to the most specific, with placeholders for secrets.
 
     A file that renders to nothing or only to comments is left out, because Talos rejects an empty patch.
@@ -63,8 +64,10 @@ def render_node(topology: Topology, node: Node, sources: Sources) -> RenderedNod
     layout_errors: list[Finding] = list(sources.findings)
     template_errors: list[Finding] = []
     patches: list[Patch] = []
-    variables = context(topology, node)
-    own_variables = {**variables, "facts": Format1Facts(topology, node)} if sources.is_format_1 else variables
+    variables = context(topology, node, cilium)
+    own_variables = variables
+    if sources.is_format_1:
+        own_variables = {**variables, "facts": Format1Facts(topology, node, cilium=cilium)}
     for folder in layer_folders(topology, node):
         layout_errors.extend(sources.findings_in(folder))
         for path, source in sources.files(folder):

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.ingress import Ingress, Opening, Subnets
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.workload_ports import port_range
@@ -18,17 +19,20 @@ class IngressRule:
     subnet: str
 
 
-def security_group_rules(topology: Topology, node: Node, *, routes_pods: bool) -> list[IngressRule]:
+def security_group_rules(
+    topology: Topology, node: Node, *, routes_pods: bool, cilium: CiliumSettings | None = None
+) -> list[IngressRule]:
     """Return the distinct rules for a node's machine type. ``routes_pods`` admits unencapsulated pod traffic."""
-    return list(dict.fromkeys(_rules(topology, node, routes_pods)))
+    return list(dict.fromkeys(_rules(Ingress(topology, node, cilium), routes_pods)))
 
 
-def _rules(topology: Topology, node: Node, routes_pods: bool) -> Iterator[IngressRule]:
+def _rules(ingress: Ingress, routes_pods: bool) -> Iterator[IngressRule]:
+    topology = ingress.topology
     for subnet in topology.network.nodes:
         yield IngressRule(f"icmp-{subnet}", "icmp" if subnet.version == 4 else "ipv6-icmp", (None, None), str(subnet))
     for pods in topology.network.pod_subnets if routes_pods else ():
         yield IngressRule(f"pods-{pods}", None, (None, None), str(pods))
-    for opening in Ingress(topology, node).openings:
+    for opening in ingress.openings:
         yield from _rules_for(opening)
 
 

@@ -259,8 +259,8 @@ class ClusterNetworkArgs:
     cni: Literal["flannel", "none"] | None = None
     """The CNI that Talos installs. Use none to install Cilium or another CNI yourself."""
     cni_ports: CniPortsArgs | None = field(default=None, metadata={"key": "cniPorts"})
-    """The CNI traffic that the firewall and security groups allow between nodes. Defaults to Flannel's ports, or to
-    Cilium's with `cni: none`."""
+    """The CNI traffic that the firewall and security groups allow between nodes. Defaults to Flannel's ports, or
+    with `cni: none` to Cilium's default ports and those that the settings of its chart or manifest need."""
     kube_proxy: bool | None = field(default=None, metadata={"key": "kubeProxy"})
     """Run kube-proxy. Defaults to true with Flannel, and to false with `cni: none`."""
     pod_subnets: Sequence[str] | None = field(default=None, metadata={"key": "podSubnets"})

@@ -57,8 +57,8 @@ class ClusterNetwork(Site):
     cni: Literal["flannel", "none"] = "flannel"
     """The CNI that Talos installs. Use none to install Cilium or another CNI yourself."""
     cni_ports: CniPorts | None = None
-    """The CNI traffic that the firewall and security groups allow between nodes. Defaults to Flannel's ports, or to
-    Cilium's with `cni: none`."""
+    """The CNI traffic that the firewall and security groups allow between nodes. Defaults to Flannel's ports, or with
+    `cni: none` to Cilium's default ports and those that the settings of its chart or manifest need."""
     kube_proxy: Flag = Field(default_factory=_kube_proxy_follows_cni)
     """Run kube-proxy. Defaults to true with Flannel, and to false with `cni: none`."""
     pod_subnets: tuple[AnyNetwork, ...] = Field(default_factory=_default("podSubnets"), min_length=1)

@@ -171,6 +171,11 @@ class Platform(Model):
         return ()
 
     @property
+    def drops_pod_addresses(self) -> bool:
+        """Whether the platform's network drops packets that have the address of a pod."""
+        return False
+
+    @property
     def leases(self) -> bool:
         """Whether nodes get their addresses from DHCP reservations."""
         return False

@@ -44,12 +44,16 @@ def assert_renders_released_configs(project, stack):
     rendered = project.glob(f"out/{stack}/*/final.yaml")
     assert released
     for cluster in (documents[0]["cluster"] for documents in released.values() if stack == "staging"):
-        # The one intended change: the Secret is written through the Kubernetes API, with the same content.
+        # An intended change: the Secret is written through the Kubernetes API, with the same content.
         for manifest in [item for item in cluster.get("inlineManifests", ()) if item["name"] == "scaleway-credentials"]:
             cluster["inlineManifests"].remove(manifest)
             written = json.loads((project / "out/staging/kubernetes-secrets.json").read_text())
             assert written["items"] == [yaml.safe_load(manifest["contents"])]
-    assert {file.parent.name: list(yaml.safe_load_all(file.read_text())) for file in rendered} == released
+    current = {file.parent.name: list(yaml.safe_load_all(file.read_text())) for file in rendered}
+    for documents in current.values() if stack == "prod" else ():
+        # The upgrade notes name this rule, which admits pods to Hubble.
+        documents[:] = [document for document in documents if document.get("name") != "cilium-hubble"]
+    assert current == released
 
 
 @pytest.mark.parametrize(("release", "stack"), STACKS)

@@ -13,6 +13,7 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
+from tests.machineconfig.cilium_stacks import GENEVE, IPSEC, cilium_config
 from tests.topology.stacks import valid
 from tests.versions import TALOS
 
@@ -153,6 +154,17 @@ def test_custom_cni_opens_only_its_own_ports() -> None:
         (rule["protocol"], rule.get("portRangeMin")) for name, rule in rules.items() if "worker-pod-network" in name
     }
     assert allowed == {("tcp", 179), ("udp", 4789), ("ipip", None)}
+
+
+def test_security_groups_follow_the_settings_of_cilium(tmp_path, monkeypatch) -> None:
+    (tmp_path / "talos-stacks.json").write_text("{}")
+    (tmp_path / "patches/manifests/cilium").mkdir(parents=True)
+    (tmp_path / "patches/manifests/cilium/config.yaml").write_text(json.dumps(cilium_config(**GENEVE, **IPSEC)))
+    monkeypatch.setattr("talos_stacks.components.inputs.project_folder.PROJECT", tmp_path)
+    stack = valid("openstack", lambda raw: raw["network"].update(cni="none")) | {"manifests": {"folders": ["cilium"]}}
+    rules = of_kind(registered(stack, secrets=SECRETS), "SecGroupRule")
+    allowed = {(rule["protocol"], rule.get("portRangeMin")) for name, rule in rules.items() if "worker-cilium" in name}
+    assert allowed == {("udp", 6081), ("esp", None)}
 
 
 def test_security_groups_follow_the_firewall_settings() -> None:

@@ -46,7 +46,7 @@ class Platform(pulumi.ComponentResource):
             pulumi.log.warn(str(warning))
         self._child = child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = get_or_create_network(topology, child)
-        self.security_groups = create_security_groups(topology, self.deployed, child)
+        self.security_groups = create_security_groups(topology, args.cilium, self.deployed, child)
         self.server_groups = _server_groups(topology, child)
         self.api_endpoint = create_api_endpoint(topology, self.network, child)
         self.fault_hook = fault_hook(topology, args.config, self.deployed.whole_state)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 import pulumi
 from pulumi_openstack import networking
 
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.security_groups import IngressRule, security_group_rules
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.topology import MachineType, Node, Topology
@@ -26,19 +27,25 @@ class SecurityGroup:
 
 
 def create_security_groups(
-    topology: Topology, deployed: DeployedResources, opts: pulumi.ResourceOptions
+    topology: Topology, cilium: CiliumSettings | None, deployed: DeployedResources, opts: pulumi.ResourceOptions
 ) -> Mapping[MachineType, SecurityGroup]:
     """Create a group for each machine type, unless the network has no port security. Egress is not restricted."""
     nodes = {node.machine_type: node for node in topology.nodes if topology.platform.has_security_groups}
-    return {machine_type: _group(topology, node, deployed, opts) for machine_type, node in nodes.items()}
+    return {machine_type: _group(topology, node, cilium, deployed, opts) for machine_type, node in nodes.items()}
 
 
-def _group(topology: Topology, node: Node, deployed: DeployedResources, opts: pulumi.ResourceOptions) -> SecurityGroup:
+def _group(
+    topology: Topology,
+    node: Node,
+    cilium: CiliumSettings | None,
+    deployed: DeployedResources,
+    opts: pulumi.ResourceOptions,
+) -> SecurityGroup:
     """Create a group with its rules. Neutron rejects a second rule for the same traffic, whatever its name."""
     kind, region = node.machine_type, settings_of(topology).region
     group = networking.SecGroup(kind, name=f"{topology.name}-{kind}", region=region, opts=opts)
     deployed_names, rules = _deployed_names(kind, deployed), []
-    desired = security_group_rules(topology, node, routes_pods=settings_of(topology).routes_pods)
+    desired = security_group_rules(topology, node, routes_pods=settings_of(topology).routes_pods, cilium=cilium)
     successors = _successors_of_open_rules(desired, deployed_names) if topology.platform.port_forward_mode else {}
     deployed_names = {**deployed_names, **successors}
     for rule in desired:

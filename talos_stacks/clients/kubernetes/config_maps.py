@@ -1,6 +1,7 @@
-"""Read and change the data of a ConfigMap in kube-system, which need not exist yet."""
+"""Find ConfigMaps, and read and change the data of one in kube-system, which need not exist yet."""
 
 from collections.abc import Mapping
+from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
 
@@ -12,6 +13,12 @@ async def read_data(client: Client, name: str) -> Mapping[str, str]:
     with unless_not_found():
         return (await client.get(f"{_PATH}/{name}")).get("data") or {}
     return {}
+
+
+async def find_in_any_namespace(client: Client, name: str) -> list[dict[str, Any]]:
+    """Return the ConfigMaps with this name. Raises KubernetesError."""
+    listed = await client.get("/api/v1/configmaps", fieldSelector=f"metadata.name={name}")
+    return [{**item, "kind": "ConfigMap"} for item in listed.get("items") or ()]
 
 
 async def merge_data(client: Client, name: str, data: Mapping[str, str | None]) -> None:

@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.checks import (
     argument_conflicts,
     arguments,
     bus_paths,
+    cilium,
     collisions,
     components,
     containerd,
@@ -217,6 +218,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("node-mask", pods.check_node_cidr_mask, ignores_placeholders=True),
     Check("pods-without-addresses", pods.check_max_pods, warning=True, ignores_placeholders=True),
     Check("second-cni", second_cni.check_second_cni, warning=True),
+    Check("cilium-services", cilium.check_service_proxy, warning=True),
     Check("mirror-path", registries.check_missing_mirror_path, ignores_placeholders=True),
     Check("mirror-path-twice", registries.check_doubled_mirror_path, warning=True, ignores_placeholders=True),
     Check("unused-credential", registries.check_unused_credentials, warning=True),
@@ -270,6 +272,9 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
     Check(peers.UNLIKE_PEERS, peers.check_setup_of_peers, warning=True),
+    Check(cilium.PORTS, cilium.check_ports, warning=True),
+    Check(cilium.POD_NETWORK, cilium.check_pod_network, warning=True),
+    Check(cilium.DNS, cilium.check_dns, warning=True),
 )
 """Checks that compare the final configs of all nodes."""
 
@@ -408,6 +413,7 @@ def check_all(
     )
     errors = (_with_import_hint(topology, finding) for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
-    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT} if complete else ()
+    # A waiver for Cilium may be meant for `doctor`, which reads the settings from the cluster.
+    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT, *cilium.COMPARISONS} if complete else ()
     warnings += tuple(check_narrow_waivers(topology, findings, completed=completed))
     return CheckResult((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)

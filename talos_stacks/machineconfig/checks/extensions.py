@@ -33,7 +33,7 @@ _NEEDS_SERVICE_CONFIG = (
     "zerotier",
 )
 """Extensions whose service (of the same name) waits for a config, as of siderolabs/extensions 1.10 to 1.14."""
-_LONGHORN_EXTENSIONS = ("siderolabs/iscsi-tools", "siderolabs/util-linux-tools")
+LONGHORN_EXTENSIONS = ("siderolabs/iscsi-tools", "siderolabs/util-linux-tools")
 """They have iscsiadm and fstrim. Source: "Talos Linux Support" in the documentation of Longhorn 1.12."""
 _NEEDS_MODULE = {
     "cachefiles": ("cachefilesd",),
@@ -86,7 +86,7 @@ def check_longhorn_extensions(final: FinalConfig) -> Iterator[Finding]:
     image = topology.image_of(node)
     if not (has_preset or has_chart) or not runs_pods or not image.has_known_contents:
         return
-    if missing := [name for name in _LONGHORN_EXTENSIONS if not image.has(name)]:
+    if missing := [name for name in LONGHORN_EXTENSIONS if not image.has(name)]:
         message = f"Longhorn needs {join_names(missing)}, which image {node.image} lacks"
         hint = f"add that to images.{node.image}.extensions, or waive this check if Longhorn does not run on the node"
         yield final.finding(message, hint)

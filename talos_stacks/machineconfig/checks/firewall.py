@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.firewall import (
     address_span,
     network_span,
 )
+from talos_stacks.machineconfig.ingress import FLANNEL_PORT
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.sharing import once_per_object
@@ -25,7 +26,6 @@ _EPHEMERAL_PORTS = range(32768, 61000)
 """The source ports that the kernel assigns to outgoing connections."""
 _WIDE_RANGE = 256
 """A rule that covers this many ephemeral ports is not for a single service."""
-_VXLAN = 4789
 _KERNEL_VXLAN = 8472
 """The port that Flannel uses if its config has none."""
 _API_PORT = ("cluster", "controlPlane", "localAPIServerPort")
@@ -54,7 +54,7 @@ class _Service:
 
 def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
     """Reject a firewall that blocks nodes or operators from apid, trustd, etcd, the API server, kubelet or Flannel."""
-    firewall = _firewall(final)
+    firewall = readable_firewall(final)
     if firewall is None:
         return
     without_rule: list[str] = []
@@ -83,7 +83,7 @@ def check_closed_node_ports(final: FinalConfig) -> Iterator[Finding]:
     is_backend = not final.node.is_controlplane or final.topology.allow_scheduling_on_control_planes
     if not (has_load_balancers and is_backend and final.topology.network.kube_proxy):
         return
-    firewall = _firewall(final)
+    firewall = readable_firewall(final)
     if firewall and closes_node_ports(firewall):
         message = f"the firewall blocks NodePorts in {NODE_PORTS}, which Services of type LoadBalancer need"
         hint = "add `workloads: { load-balancers: { tcp: [node-ports] } }` to firewall"
@@ -101,7 +101,7 @@ def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:
 
     Talos does not track connections when the default action is accept.
     """
-    firewall = _firewall(final)
+    firewall = readable_firewall(final)
     for rule in firewall.rules if firewall is not None and not firewall.blocks else ():
         closed = sum(
             len(range(max(ports.start, _EPHEMERAL_PORTS.start), min(ports.stop, _EPHEMERAL_PORTS.stop)))
@@ -167,7 +167,7 @@ def _blocked_clients(firewall: RuleSet, service: _Service) -> Sequence[str]:
     return [_OPERATORS] * blocks_operators + list(dict.fromkeys(blocked))
 
 
-def _firewall(final: FinalConfig) -> RuleSet | None:
+def readable_firewall(final: FinalConfig) -> RuleSet | None:
     """Return the node's firewall, or None if it has none or if part of it is a secret."""
     with_secrets = NodePatches(final.topology, final.node, [patch for patch in final.patches if patch.is_secret])
     if any(with_secrets.of_kind(RULE_KIND)):
@@ -191,4 +191,4 @@ def _flannel_port(final: FinalConfig) -> int | None:
             return None
         override = get(document.values, "backendExtraConfig", "Port")
         return override if isinstance(override, int) else document.values.get("backendPort") or _KERNEL_VXLAN
-    return _VXLAN
+    return FLANNEL_PORT

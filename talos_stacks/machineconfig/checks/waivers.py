@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from talos_stacks.findings import Finding, nearest
 from talos_stacks.machineconfig.checks.deduplicate import CONTRACT_FORMAT, MANAGED_FIELD
+from talos_stacks.machineconfig.ingress import CNI_CHANGE
 from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.version_changes.table import SUMMARIES
@@ -11,7 +12,6 @@ from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.topology import Topology, Waiver
 
 TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
-CNI_CHANGE = "cni-change"
 CHANGE_CHECKS = {
     TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
     CNI_CHANGE: "Reject a change of the CNI or of kube-proxy in a running cluster.",

@@ -2,11 +2,12 @@
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.disk_settings import DISK_TYPE_CEL, cel_comparison, slot_expression
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machineconfig.links import as_documents, as_interfaces, bond_members, bond_settings
@@ -29,6 +30,8 @@ class NodeFacts:
 
     topology: Topology
     node: Node
+    cilium: CiliumSettings | None = field(default=None, kw_only=True)
+    """The settings of the Cilium in the stack's manifests. Only ``ingress`` depends on them."""
 
     @cached_property
     def installer(self) -> str:
@@ -240,7 +243,7 @@ class NodeFacts:
     @property
     def ingress(self) -> Ingress:
         """The inbound traffic that the node's firewall must allow."""
-        return Ingress(self.topology, self.node)
+        return Ingress(self.topology, self.node, self.cilium)
 
     @property
     def cert_sans(self) -> tuple[str, ...]:
@@ -299,9 +302,9 @@ class NodeFacts:
         return " && ".join([*cel_terms(disk), "!system_disk"])
 
 
-def context(topology: Topology, node: Node) -> dict[str, object]:
+def context(topology: Topology, node: Node, cilium: CiliumSettings | None = None) -> dict[str, object]:
     """Return the variables for a node's templates, apart from the functions ``secret`` and ``include``."""
-    return {"node": node, "cluster": topology, "facts": NodeFacts(topology, node)}
+    return {"node": node, "cluster": topology, "facts": NodeFacts(topology, node, cilium=cilium)}
 
 
 def cel_terms(disk: Disk) -> list[str]:

@@ -19,6 +19,7 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.pod_defaults import convert_pod_defaults
 from talos_stacks.migration.kubeadm.preflight.settings import convert_running_settings
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.migration.kubeadm.storage import convert_storage
 from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_file
 from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Node
@@ -87,6 +88,7 @@ def convert(
     convert_kubelet(existing, out)
     convert_nodes(existing, out, platform)
     convert_cloud(existing, platform, out)
+    convert_storage(existing, out)
     convert_pod_defaults(existing, out)
     out.reject_unused_waivers()
     if evidence:

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
@@ -56,6 +57,11 @@ class SourceCluster:
     def first(self, kind: str) -> Object | None:
         """Return the first object of a kind, or None if none was provided."""
         return next(iter(self.all(kind)), None)
+
+    @property
+    def cilium(self) -> CiliumSettings | None:
+        """The settings in Cilium's ConfigMap, or None if that was not provided."""
+        return CiliumSettings.first_in(item.value for item in self.all("ConfigMap"))
 
     def effective_settings(self, section: str, out: ConversionBuilder) -> EffectiveSettings:
         """Return a component's effective settings."""

@@ -212,6 +212,31 @@ def test_waiver_leaves_a_note_and_warns_afterward(plan):
     assert warnings(change(new, new)) == ["waivers[0].check: cni-change matches no finding; remove the waiver"]
 
 
+FIREWALL = NONE | {"firewall": {"talosApi": "10.9.0.0/24"}}
+
+
+@pytest.mark.parametrize("old_settings", [{"tunnel_protocol": "geneve"}, {"enable_wireguard": "true"}])
+def test_change_of_cilium_that_closes_a_port_in_use_needs_the_waiver(plan, old_settings):
+    old, new = plan(FIREWALL, chart=cilium(**old_settings)), plan(FIREWALL, chart=cilium())
+    assert "while its agents still use it" in rejection(old, new)
+    waived = change(old, plan(FIREWALL | WAIVER, chart=cilium()))
+    assert errors(waived) == [] and "waiver" not in str(warnings(waived))
+    assert errors(change(new, old)) == [], "opening a port needs no waiver"
+    assert errors(change(old, new, manifests_resource=last_sync(new))) == [], "a revert is not blocked"
+
+
+def test_port_that_the_waiver_does_not_open_must_be_listed(plan):
+    old = plan(FIREWALL, chart=cilium(tunnel_port="9999"))
+    (error,) = errors(change(old, plan(FIREWALL | WAIVER, chart=cilium())))
+    assert "9999/udp" in error and "network.cniPorts" in error
+    assert errors(change(old, plan(FIREWALL | {"network.cniPorts": {"udp": [9999, 8472]}}, chart=cilium()))) == []
+
+
+@pytest.mark.parametrize("stack", [NONE, FIREWALL | {"network.cniPorts": {"udp": [8472]}}], ids=["open", "closed"])
+def test_change_of_the_tunnel_that_closes_no_port_needs_no_waiver(plan, stack):
+    assert errors(change(plan(stack, chart=cilium(tunnel_protocol="geneve")), plan(stack, chart=cilium()))) == []
+
+
 def second_cnis(plan):
     return [str(finding) for finding in plan.warned if finding.check == "second-cni"]
 

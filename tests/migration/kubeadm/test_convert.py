@@ -383,7 +383,7 @@ def locations(lines: Iterable[ReportLine | Finding]) -> set[str]:
         ("calico-node", [{"vxlanMode": "CrossSubnet"}, {}], {"tcp": [179, 5473], "udp": [4789]}, "from its IPPools"),
         ("calico-node", [], None, "set network.cniPorts yourself"),
         ("kube-flannel-ds", [], {"udp": [8472]}, "network.cniPorts in the stack file"),
-        ("cilium", [], None, "open by default, without network.cniPorts"),
+        ("cilium", [], None, "pass the ConfigMap cilium-config"),
     ],
 )
 def test_ports_of_detected_cni_are_opened(name: str, pools: list[Any], ports: Any, description: str) -> None:

@@ -71,6 +71,7 @@ networks, machine sizes and quota for the resources that the stack does not have
 In a deployed cluster, it calls each node, and opens a gateway's ports for that if needed. It reports Rook-Ceph,
 Longhorn and CloudNativePG if no health check waits for them. It also reports the erased disks that
 Longhorn no longer uses, and the work that an earlier run has left unfinished on a node.
+It compares the settings of a running Cilium with the stack file.
 
 Lines with ✗ block an update. Lines with ! are notices, which include what could not be checked."""
 _EPILOG = """examples:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from talos_stacks.cli.commands.doctor.cilium import check_cilium
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.commands.doctor.workload import check_workload
 from talos_stacks.cli.deployed import running_configs, state
@@ -38,6 +39,7 @@ def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
             yield from _probe_nodes(subject.topology, deployed)
             yield from _check_open_records(subject.topology, deployed)
             yield from check_workload(subject.topology, deployed)
+            yield from check_cilium(subject.prepared, deployed)
     except CliError as error:
         message, _, hint = str(error).partition("\n")
         yield Diagnosis(_NAME, "bad", message, hint)

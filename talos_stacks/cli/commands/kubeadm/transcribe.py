@@ -33,7 +33,7 @@ The command reads the following from files, directories or the API:
   - the static pods in /etc/kubernetes/manifests; manual edits are detected and carried over
   - Nodes, with their addresses, taints and cloud provider, and on OpenStack their servers, zones and flavors
   - the identity URL in the Secret of OpenStack's cloud controller manager
-  - the CNI's DaemonSet and Calico's IPPools, for the ports that the CNI needs
+  - the CNI's DaemonSet, Cilium's ConfigMap and Calico's IPPools, for the ports that the CNI needs
   - the API server's audit policy, admission and encryption files, which must be passed as files
 
 The report lists what is carried over, what changes and why, and what is not supported. Nothing is written

@@ -17,6 +17,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     local_api,
     machines,
     settings,
+    storage,
     token,
     workload_ports,
 )
@@ -70,11 +71,18 @@ CHECKS: Mapping[str, Check] = {
         cilium.check_capabilities, "Cilium agents request only capabilities that Talos allows"
     ),
     "cilium-envoy": Check(cilium.check_envoy, "a Helm upgrade does not restart Cilium's Envoy on kubeadm nodes"),
+    "cilium-traffic": Check(
+        cilium.check_traffic, "Talos nodes accept the traffic that Cilium's settings need (`up` only)"
+    ),
     "cni-ports": Check(calico.check_ports, "Talos nodes accept Calico's node-to-node traffic"),
     "service-ports": Check(workload_ports.check_services, "Talos workers accept traffic to the Services' NodePorts"),
     "host-ports": Check(workload_ports.check_host_ports, "Talos workers accept traffic to host ports (`up` only)"),
     "cloud-provider": Check(cloud.check_provider, "Nodes are named after their servers and initialized by the cloud"),
     "cinder-driver": Check(cloud.check_cinder, "the Cinder CSI driver can find each Node's server"),
+    "longhorn": Check(storage.check_longhorn, "the Talos nodes have what Longhorn needs"),
+    "proxmox-zone": Check(
+        storage.check_proxmox_zones, "each node's zone label names its host, for the Proxmox CSI driver (`up` only)"
+    ),
     "clock": Check(machines.check_clocks, "the clocks of the control plane nodes are synchronized"),
     "node-ports": Check(machines.check_ports, "kubeadm and Talos nodes can reach each other"),
 }

@@ -4,9 +4,12 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.findings import join_names
+from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings, is_within
+from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
+from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, unknown, warning
+from talos_stacks.topology import Topology
 
 AGENT, ENVOY = "cilium", "cilium-envoy"
 _KUBEPRISM = "7445"
@@ -74,6 +77,41 @@ def check_envoy(cluster: PreflightCluster) -> Iterator[Problem]:
             message = "would also restart on kubeadm nodes and break the connections through it"
             hint = f"{_UPGRADE_HINT}, which set OnDelete"
             yield warning(location_of(agent.source, "updateStrategy"), message, hint, name_of(agent.source))
+
+
+def check_traffic(cluster: PreflightCluster) -> Iterator[Problem]:
+    """Find traffic that Cilium's settings need, and that the stack's firewall or security groups would drop."""
+    topology, cilium = cluster.plan.topology, cluster.cilium
+    if topology is None or not (topology.firewall or topology.platform.has_security_groups):
+        return
+    for agent in agents(cluster):
+        location, name = location_of(agent.source), name_of(agent.source)
+        if cilium is None:
+            hint = "allow reading it, or waive this if the stack opens Cilium's ports"
+            yield unknown(location, f"its ConfigMap {CONFIG_MAP} was not provided", hint, name)
+            continue
+        if closed := Ingress(topology, topology.controlplanes[0]).closed_ports(cilium):
+            message = f"needs {join_names(closed)} between the nodes, which the stack does not open"
+            report = blocker if any(port.protocol == "udp" for port in closed) else warning
+            yield report(location, message, cni_ports_hint(topology.network, cilium), name)
+        for message, hint in _problems_without_a_port(topology, cilium):
+            yield blocker(location, message, hint, name)
+
+
+def _problems_without_a_port(topology: Topology, cilium: CiliumSettings) -> Iterator[tuple[str, str]]:
+    if cilium.has_ipsec:
+        yield "uses IPsec, whose ESP the stack cannot open", "change Cilium's `encryption.type` to wireguard first"
+    if cilium.has_native_routing and topology.platform.drops_pod_addresses:
+        yield (
+            "has native routing, whose packets the port security of OpenStack drops",
+            "set `platform.routesPods: true`",
+        )
+    if (firewall := topology.firewall) is None:
+        return
+    for pool in cilium.pools_outside(topology.network.pod_subnets):
+        if not (is_within(pool, firewall.kubernetes_api) and is_within(pool, firewall.kubelet)):
+            message = f"gives pods addresses from {pool}, which the firewall keeps from the API server and the kubelet"
+            yield message, f"add {pool} to firewall.kubernetesApi and firewall.kubelet"
 
 
 def _strategy(daemon_set: Object) -> str:

@@ -21,6 +21,8 @@ _AVAILABLE = (
     *("/etc/kubernetes/bootstrap-kubeconfig", "/etc/kubernetes/pki/ca.crt"),
 )
 """Paths that exist on Talos or that a pod can create. The source is Talos's Dockerfile and its constants."""
+_FOLDERS = ("/", "/boot", "/etc")
+"""Folders that Talos has, although with other content. Longhorn's manager mounts them to look for files."""
 _PLUGINS = "/usr/libexec/kubernetes"
 """A path that exists up to Talos 1.13."""
 _MISSING = (
@@ -106,7 +108,7 @@ def _host_paths(workload: Workload) -> Iterator[tuple[str, str]]:
 
 def _exists_on_talos(path: str, available: tuple[str, ...]) -> bool:
     path = _canonical(path)
-    return path == "/" or (is_below(path, available) and not is_below(path, _MISSING))
+    return path in _FOLDERS or (is_below(path, available) and not is_below(path, _MISSING))
 
 
 def _canonical(path: str) -> str:

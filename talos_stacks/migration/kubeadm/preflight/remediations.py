@@ -18,6 +18,7 @@ _TOKEN = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
 _LIFETIME = timedelta(days=30)
 _PROBE = "health-probe"
 _HEALTH = ["/healthz", "/healthz/*", "/livez", "/livez/*", "/readyz", "/readyz/*"]
+_UNDO_ON_DELETE = "After the migration, set RollingUpdate again, also for Envoy, or no change restarts their pods."
 _RBAC = "rbac.authorization.k8s.io"
 _AGENT_CAPABILITIES = (
     *("CHOWN", "KILL", "NET_ADMIN", "NET_RAW", "IPC_LOCK", "SYS_ADMIN", "SYS_RESOURCE", "DAC_OVERRIDE"),
@@ -62,7 +63,9 @@ def cilium_values(cluster: PreflightCluster) -> str | None:
     url = urlsplit(out.stack["endpoint"])
     has_envoy = any(agents(cluster, ENVOY))
     values = {
-        "updateStrategy": Commented({"type": "OnDelete"}, ("Agents on kubeadm nodes keep running unchanged.",)),
+        "updateStrategy": Commented(
+            {"type": "OnDelete"}, ("Agents on kubeadm nodes keep running unchanged.", _UNDO_ON_DELETE)
+        ),
         "k8sServiceHost": Commented(
             url.hostname,
             (
@@ -85,8 +88,8 @@ def cilium_values(cluster: PreflightCluster) -> str | None:
     }
     return _render(
         "Values for a cluster with both kubeadm and Talos nodes. Apply them with `helm upgrade cilium cilium/cilium"
-        " -n kube-system --version CURRENT-VERSION --reuse-values -f cilium-values.yaml`. If an agent's container"
-        " restarts on a kubeadm node, it reads the new ConfigMap. Delete its pod to make the two match again.",
+        " -n kube-system --version CURRENT-VERSION --reuse-values -f cilium-values.yaml`. If a kubeadm machine"
+        " reboots, its agent reads the new ConfigMap. Delete that agent's pod to make the two match again.",
         values,
     )
 

@@ -35,6 +35,7 @@ _SYSTEM = "namespaces/kube-system"
 _LISTS = {
     _NODES: "NodeList",
     _LEASES: "LeaseList",
+    "/api/v1/configmaps": "ConfigMapList",
     "/api/v1/persistentvolumes": "PersistentVolumeList",
     "/api/v1/pods": "PodList",
     "/apis/policy/v1/poddisruptionbudgets": "PodDisruptionBudgetList",

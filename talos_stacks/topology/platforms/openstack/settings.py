@@ -165,6 +165,11 @@ class OpenStackSettings(Platform):
         """Whether the ports get security groups, which need port security."""
         return self.network is None or self.network.port_security
 
+    @property
+    def drops_pod_addresses(self) -> bool:
+        """Whether port security drops packets that have the address of a pod."""
+        return self.has_security_groups and not self.routes_pods
+
     def worker_security_groups(self) -> tuple[str, ...]:
         """Return the groups in ``securityGroups``."""
         return self.security_groups

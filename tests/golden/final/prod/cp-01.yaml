@@ -349,6 +349,16 @@ ingress:
 ---
 apiVersion: v1alpha1
 kind: NetworkRuleConfig
+name: cilium-hubble
+portSelector:
+    ports:
+        - 4244
+    protocol: tcp
+ingress:
+    - subnet: 10.244.0.0/16
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
 name: trustd
 portSelector:
     ports:

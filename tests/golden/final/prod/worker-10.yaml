@@ -225,6 +225,16 @@ ingress:
     - subnet: 10.10.3.0/24
 ---
 apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: cilium-hubble
+portSelector:
+    ports:
+        - 4244
+    protocol: tcp
+ingress:
+    - subnet: 10.244.0.0/16
+---
+apiVersion: v1alpha1
 kind: UserVolumeConfig
 name: local
 provisioning:

@@ -130,6 +130,13 @@ ingress:
 ---
 apiVersion: v1alpha1
 kind: NetworkRuleConfig
+name: cilium-hubble
+portSelector: { ports: [4244], protocol: tcp }
+ingress:
+  - subnet: 10.244.0.0/16
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
 name: trustd
 portSelector: { ports: [50001], protocol: tcp }
 ingress:

@@ -128,6 +128,13 @@ ingress:
   - subnet: 10.10.2.0/24
   - subnet: 10.10.3.0/24
 ---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: cilium-hubble
+portSelector: { ports: [4244], protocol: tcp }
+ingress:
+  - subnet: 10.244.0.0/16
+---
 # patches/all/30-cluster-network.yaml.j2
 apiVersion: v1alpha1
 kind: KubeNetworkConfig

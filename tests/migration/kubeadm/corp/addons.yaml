@@ -9,6 +9,7 @@ items:
       template:
         metadata: { labels: { k8s-app: cilium } }
         spec:
+          hostNetwork: true
           initContainers:
             - name: mount-cgroup
               securityContext: { capabilities: { add: [SYS_ADMIN, SYS_CHROOT, SYS_PTRACE], drop: [ALL] } }
@@ -17,10 +18,15 @@ items:
               env:
                 - { name: KUBERNETES_SERVICE_HOST, value: lb.example.net }
                 - { name: KUBERNETES_SERVICE_PORT, value: "6443" }
+                - { name: CILIUM_ALL_STATE, valueFrom: { configMapKeyRef: { name: cilium-config, key: clean-cilium-state } } }
               securityContext: { capabilities: { add: [NET_ADMIN, SYS_MODULE, SYS_ADMIN], drop: [ALL] } }
           volumes:
             - { name: bpf-maps, hostPath: { path: /sys/fs/bpf, type: DirectoryOrCreate } }
             - { name: cni-path, hostPath: { path: /opt/cni/bin, type: DirectoryOrCreate } }
+  - kind: ConfigMap
+    apiVersion: v1
+    metadata: { name: cilium-config, namespace: kube-system, uid: 1a4b54cd-6a1c-4a5e-a1f9-0c2f5d7f0011 }
+    data: { ipam: kubernetes, routing-mode: tunnel, tunnel-protocol: vxlan }
   - kind: DaemonSet
     apiVersion: apps/v1
     metadata: { name: etcd-metrics, namespace: monitoring, uid: 1a4b54cd-6a1c-4a5e-a1f9-0c2f5d7f0002 }

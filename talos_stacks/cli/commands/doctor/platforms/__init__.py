@@ -37,6 +37,8 @@ def check_platform(subject: CheckTarget) -> Iterator[Diagnosis]:
     except CliError as error:
         yield Diagnosis(kind, "notice", f"not checked: {error}")
         return
+    if subject.prepared:
+        access = replace(access, cilium=subject.prepared.plan.cilium)
     if topology and (finding := next(check_platform_trust(topology, access.state, os.environ), None)):
         yield Diagnosis(kind, "bad", f"{stack.locate(finding).location}: {finding.message}", finding.hint)
         return

@@ -7,6 +7,7 @@ from typing import Any, Literal
 
 from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.findings import did_you_mean, join_names, plural
+from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Node
@@ -24,6 +25,8 @@ class Access:
     stack: str
     secrets: Mapping[str, str] = field(repr=False)
     state: Sequence[Resource] = field(default=(), repr=False)
+    cilium: CiliumSettings | None = None
+    """The settings of the Cilium in the stack's manifests, which add rules to security groups."""
 
     def deployed(self, package: str, kind: str) -> dict[str, Mapping[str, Any]]:
         """Return the outputs of a provider's existing resources of one kind, by name."""

@@ -19,6 +19,7 @@ class Project:
     ) -> None:
         self.session, self.id, self.topology, self.settings = session, project_id, topology, settings
         self._access, self._servers = access, access.deployed("openstack", "Instance")
+        self.cilium = access.cilium
         self.nodes = [node for node in topology.nodes if isinstance(node, OpenStackNode)]
         self.new_nodes = [node for node in self.nodes if node.name not in self._servers and not node.adopt]
 

@@ -56,7 +56,8 @@ async def _check_network(project: Project) -> AsyncIterator[PlatformProblem]:
     ports = sum(not node.port for node in project.nodes) + bool(topology.network.vip and not settings.vip_port)
     groups = {node.machine_type: node for node in project.nodes if settings.has_security_groups}
     rules = sum(
-        len(security_group_rules(topology, node, routes_pods=settings.routes_pods)) + _EGRESS_RULES
+        len(security_group_rules(topology, node, routes_pods=settings.routes_pods, cilium=project.cilium))
+        + _EGRESS_RULES
         for node in groups.values()
     )
     wanted = {
