@@ -24,7 +24,7 @@ _GITOPS_KEYS = ("controlplane/68-argocd-key.yaml", "controlplane/68-flux-key.yam
 _DOCUMENT_START = re.compile(r"^(?=---\s)", re.MULTILINE)
 _KIND = re.compile(r"kind[\"']?\s*:\s*[\"']?Secret\b")
 """Spares parsing the documents that cannot be Secrets, such as large CRDs."""
-_DATA = ("data", "stringData")
+DATA_KEYS = ("data", "stringData")
 _BOOLEANS = (("immutable",), *(("metadata", "ownerReferences", key) for key in ("controller", "blockOwnerDeletion")))
 
 
@@ -49,6 +49,12 @@ def is_gitops_key(patch: Patch) -> bool:
 def has_secret(manifest: str) -> bool:
     """Return whether a manifest has a Secret with data."""
     return bool(_KIND.search(manifest)) and any(map(_is_secret, _objects(manifest)))
+
+
+def encoded_values(manifest: str) -> list[str]:
+    """Return the values in the ``data`` of a manifest's Secrets, which the API server decodes as base64."""
+    sections = (item.get("data") for item in _objects(manifest) if _is_secret(item))
+    return [value.text for data in sections if data for value in data.keys]
 
 
 def secret_objects(patches: Iterable[Patch], values: Mapping[str, str]) -> Secrets:
@@ -90,7 +96,7 @@ def _has_only_secrets(manifest: str) -> bool:
 
 def _is_secret(item: Entry) -> bool:
     """One without data hides nothing, and a token Secret must stay behind its ServiceAccount or it is deleted."""
-    has_data = any((data := item.get(key)) and not data.is_empty for key in _DATA)
+    has_data = any((data := item.get(key)) and not data.is_empty for key in DATA_KEYS)
     return (_text(item, "apiVersion"), _text(item, "kind")) == ("v1", "Secret") and has_data
 
 
@@ -134,5 +140,5 @@ def _plain(entry: Entry, path: tuple[str, ...] = ()) -> Any:
     if isinstance(entry.node, SequenceNode):
         return [_plain(item, path) for item in entry.items]
     if entry.is_empty:
-        return "" if len(path) == 2 and path[0] in _DATA else None
+        return "" if len(path) == 2 and path[0] in DATA_KEYS else None
     return entry.text.lower() in ("true", "yes", "on") if path in _BOOLEANS else entry.text

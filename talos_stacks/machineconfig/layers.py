@@ -34,14 +34,14 @@ _EARLIER_IMPORTED_PATCH = re.compile(r"(?:70-.+-without|71-.+-imported)\.yaml\.j
 
 def is_imported_patch(topology: Topology, file: str) -> bool:
     """Return whether a patch has the settings of a running cluster, as ``talos-stacks import`` wrote them."""
-    if topology.is_taken_over and has_import_name(topology, file):
+    if topology.is_taken_over and has_import_name(topology.name, file):
         return True
     return bool(_EARLIER_IMPORTED_PATCH.fullmatch(file.rpartition("/")[2]))
 
 
-def has_import_name(topology: Topology, file: str) -> bool:
+def has_import_name(cluster: str, file: str) -> bool:
     """Return whether a patch has a name that ``talos-stacks import`` gives to the patches of this cluster."""
-    return bool(re.fullmatch(rf"7[0-9]-{topology.name}-.*\.yaml\.j2", file.rpartition("/")[2]))
+    return bool(re.fullmatch(rf"7[0-9]-{re.escape(cluster)}-.*\.yaml\.j2", file.rpartition("/")[2]))
 
 
 def layer_folders(topology: Topology, node: Node) -> tuple[str, ...]:

@@ -47,6 +47,11 @@ def placeholder(name: str, quoted: int = 0) -> str:
     return f"{_PREFIX}{code}{'' if len(code) % 4 else 'zz'}L{quoted}"
 
 
+def has_only_yaml_characters(text: str) -> bool:
+    """Return whether YAML reads a text unchanged once it is quoted as JSON."""
+    return not _NOT_IN_YAML.search(text)
+
+
 def read_placeholder(text: str) -> tuple[str, bool] | None:
     """Return the secret's name and whether it is quoted, if a text is exactly one placeholder."""
     match = _PLACEHOLDER.fullmatch(text)

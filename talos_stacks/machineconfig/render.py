@@ -1,20 +1,21 @@
 """Render the patches of each node, in the order in which Talos merges them."""
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
-from talos_stacks.findings import Finding, Location, merge_by_node
+from talos_stacks.findings import Finding, Location, merge_by_node, secret_placeholder
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.model import Patch, project_path
-from talos_stacks.machineconfig.placeholder import placeholder
+from talos_stacks.machineconfig.placeholder import placeholder, read_placeholder
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.context import context
 from talos_stacks.machineconfig.templates.deprecated import Format1Facts, deprecation_warnings, record_use
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError, render
-from talos_stacks.machineconfig.templates.limits import TemplateRejectedError
+from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError, output_too_large
 from talos_stacks.topology import Node, Topology
 
 _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
@@ -90,22 +91,39 @@ class TemplateFile:
         self._sources, self._path, self._source = sources, path, source
         self._secrets: set[str] = set()
 
+    @property
+    def functions(self) -> dict[str, object]:
+        """The functions that a template can call."""
+        return {"secret": self.secret, "include": self.include}
+
     def patch(self, variables: dict[str, object]) -> Patch:
         """Return the file as a patch, rendered if it is a template. Raises TemplateRenderError."""
         text = self._sources.text(self._path)
         lines: tuple[int, ...] = ()
         deprecations: tuple[Finding, ...] = ()
         if self._source.endswith(".j2"):
-            functions = {"secret": self.secret, "include": self._sources.included}
             self._sources.raise_known_error(self._path)
             with record_use() as used:
-                rendered, lines = render(text, self._source, {**variables, **functions})
+                rendered, lines = render(text, self._source, {**variables, **self.functions})
             deprecations = deprecation_warnings(used, project_path(self._source), text) if used else ()
             text = rendered
         # Talos treats a single word without a trailing newline as a file name.
         text = text if text.endswith("\n") else f"{text}\n"
         is_built_in = self._sources.is_built_in(self._path)
         return Patch(self._source, text, frozenset(self._secrets), lines, deprecations, is_built_in)
+
+    def include(self, name: str, *, secrets: Sequence[object] = (), exact: bool = False) -> str:
+        """Return a file's text, with each of ``secrets`` in place of its marker, such as ``<secret password>``."""
+        text = self._sources.included(name, exact=bool(exact))
+        for secret in dict.fromkeys(secrets):
+            if not isinstance(secret, str) or not (found := read_placeholder(secret)):
+                raise TemplateRejectedError(
+                    "has a value in secrets that is no secret", 'write secrets=[secret("name")]'
+                )
+            text = text.replace(secret_placeholder(found[0]), secret)
+            if len(text) > MAX_OUTPUT_LENGTH:
+                raise output_too_large()
+        return text
 
     def secret(self, name: str) -> str:
         """Return a placeholder for a secret, and record its name."""

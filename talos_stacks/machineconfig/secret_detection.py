@@ -43,7 +43,7 @@ def find_plaintext_secrets(document: PatchDocument) -> Iterator[Entry]:
 
 
 def _is_secret(entry: Entry) -> bool:
-    if _is_manifest(entry):
+    if is_manifest_entry(entry):
         return any(plaintext_secret_objects(entry))
     if has_placeholder(entry.text):
         return False
@@ -63,13 +63,14 @@ def _has_file_secret(text: str) -> bool:
     return any(CONFIG_FILE_SECRET.search(line) for line in text.splitlines() if not line.lstrip().startswith("#"))
 
 
-def _is_manifest(entry: Entry) -> bool:
+def is_manifest_entry(entry: Entry) -> bool:
+    """Return whether an entry of a patch holds the text of an inline manifest."""
     return bool(entry.path) and entry.path[-1] in _MANIFESTS
 
 
 def plaintext_secret_objects(entry: Entry) -> Iterator[str]:
     """Name each Secret in an inline manifest that has data, none of which comes from a secret reference."""
-    if not _is_manifest(entry):
+    if not is_manifest_entry(entry):
         return
     try:
         objects = [document.root for document in parse(entry.text)]

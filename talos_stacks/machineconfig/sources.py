@@ -36,7 +36,7 @@ class Sources:
     """Return the sources of the ``.disabled`` files in one folder, by the id of the patch that they disable."""
     text: Callable[[Path], str]
     """Return the text of a file. Raises TemplateRenderError."""
-    included: Callable[[str], str]
+    included: Callable[..., str]
     """Return a file for ``include()``, without rendering it. Raises TemplateRejectedError and TemplateRenderError."""
 
     def __init__(self, root: Path, *, lock: ProjectLock | None = None, disabled: Collection[str] = ()) -> None:
@@ -166,7 +166,7 @@ class Sources:
                 message = f"disables the built-in patch that {project_path(own[name])} overrides"
                 yield Finding(location, message, "remove one of the two files")
 
-    def _include(self, name: str) -> str:
+    def _include(self, name: str, *, exact: bool = False) -> str:
         root = self.root.resolve()
         if Path(name).is_absolute():
             raise TemplateRejectedError(
@@ -187,18 +187,18 @@ class Sources:
             siblings = _siblings(root, path)
             hint = f"that folder has {', '.join(siblings)}" if siblings else "use a path relative to patches/"
             raise TemplateRejectedError(f"includes a file that does not exist: {name}", hint)
-        return _read(path).rstrip("\n")
+        return _read(path, exact=True) if exact else _read(path).rstrip("\n")
 
 
 def _folder_of(source: str) -> str:
     return source.rpartition("/")[0]
 
 
-def _read(path: Path) -> str:
+def _read(path: Path, *, exact: bool = False) -> str:
     try:
         if path.stat().st_size > MAX_OUTPUT_LENGTH:
             raise TemplateRenderError(None, f"is larger than {MAX_OUTPUT_LENGTH} bytes", "make it smaller", always=True)
-        return path.read_text(encoding="utf-8-sig")
+        return path.read_bytes().decode() if exact else path.read_text(encoding="utf-8-sig")
     except UnicodeDecodeError:
         raise TemplateRenderError(None, "is not UTF-8 text", "save it as UTF-8") from None
     except OSError as error:

@@ -19,6 +19,8 @@ from talos_stacks.machineconfig.placeholder import (
     substitute_secrets,
     with_markers,
 )
+from talos_stacks.machineconfig.render import TemplateFile
+from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.machinery.yaml.load import load
 from tests.machineconfig.stacks import check_patches, render_errors, rendered, stack, write
@@ -126,7 +128,8 @@ def test_placeholder_without_a_value_is_kept() -> None:
         "s[:6]", "s[2]", "s[-1]", "s.upper()", "s.split('x')", "s.startswith('c')", "s + 'x'", "'x' + s", "s * 2",
         "s == 'x'", "'c' in s", "s < 'x'", "s in ['x']", "[s, s] | sort | first", "[s] | map('upper') | first",
         "{s: 1} | flow", "{'x': 1}[s]", "s is lower", "(s ~ 'x') | upper", "[[s]] == [[s]]", "1 if s == 'x' else 2",
-        "include(s)", "secret(s)", "'x' | replace('x', s)", "'x' | indent(s | length)", "('a' ~ s) | length",
+        "include(s)", "include('a', exact=s)", "secret(s)",
+        "'x' | replace('x', s)", "'x' | indent(s | length)", "('a' ~ s) | length",
         "(s | flow) | length", "'x' is eq(s)", "[s] | select('eq', 'x') | list",
         "[{'a': s}] | map(attribute='a') | map('upper') | list", "[{'a': s}] | sort(attribute='a')",
     ],
@@ -139,6 +142,16 @@ def test_secret_cannot_be_inspected_or_modified(tmp_path: Path, expression: str)
     assert "inspects or modifies the value of a secret" in finding.message, finding.message
     assert finding.hint.startswith("store it in the form that you need, and output it unchanged")
     assert placeholder("pw") not in str(finding)
+
+
+def test_include_replaces_only_the_markers_of_the_secrets_that_it_is_given(tmp_path: Path) -> None:
+    template = 'a: {{ include("manifests/a", secrets=[secret("pw")]) | flow }}\n'
+    write(tmp_path, {"manifests/a": "<secret pw> <secret other>", "all/10-a.yaml.j2": template})
+    patch = TemplateFile(Sources(tmp_path), tmp_path / "all/10-a.yaml.j2", "all/10-a.yaml.j2").patch({})
+    assert resolve_patch_secrets(patch, {"pw": 'a"b', "other": "c"}).text == 'a: "a\\"b <secret other>"\n'
+    write(tmp_path, {"all/10-a.yaml.j2": template.replace('secret("pw")', '"pw"')})
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
+    assert finding.hint == 'write secrets=[secret("name")]'
 
 
 def test_looping_over_a_secret_is_rejected(tmp_path: Path) -> None:

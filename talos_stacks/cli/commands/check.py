@@ -106,14 +106,14 @@ def run(options: argparse.Namespace) -> int:
         print_json({"stacks": [result.name for result in results], "findings": findings, "warnings": warnings})
     else:
         if project_findings or project_warnings:
-            results.append(_StackResult("project", project_findings, warnings=project_warnings))
+            results.append(StackResult("project", project_findings, warnings=project_warnings))
         for line in _format_results(results):
             print_result(line)
     return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
 
 
 @dataclass(frozen=True)
-class _StackResult:
+class StackResult:
     """The result of checking one stack. ``plan`` is None if the stack file is invalid or has no cluster."""
 
     name: str
@@ -123,7 +123,7 @@ class _StackResult:
     has_cluster: bool = True
 
 
-def _with_stack_in_hints(result: _StackResult) -> _StackResult:
+def _with_stack_in_hints(result: StackResult) -> StackResult:
     def address(finding: Finding) -> Finding:
         return replace(finding, hint=address_hints_to(result.name, finding.hint))
 
@@ -145,14 +145,21 @@ def _list_checks(options: argparse.Namespace) -> int:
     return 0
 
 
-def _read_and_check(name: str, folder: Path, without_secrets: bool) -> _StackResult:
+def _read_and_check(name: str, folder: Path, without_secrets: bool) -> StackResult:
     try:
-        return _check(read(name, folder), without_secrets)
+        file = read(name, folder)
+        result = check_stack(file, without_secrets=without_secrets)
     except StackFileError as error:
-        return _StackResult(name, error.findings)
+        return StackResult(name, error.findings)
+    for warning in result.warnings:
+        located = file.locate(warning)
+        is_inherited = located.location.file != file.path.name
+        warn(f"{file.path.name}: {located if is_inherited else warning}")
+    return replace(result, warnings=tuple(map(file.locate, result.warnings)))
 
 
-def _check(file: StackFile, without_secrets: bool) -> _StackResult:
+def check_stack(file: StackFile, *, without_secrets: bool = False) -> StackResult:
+    """Run all checks of one stack, and print nothing. Raises StackFileError."""
     findings, foundation_warnings = foundation_findings(file)
     if not file.has_cluster:
         return _finish_result(
@@ -182,22 +189,16 @@ def _check(file: StackFile, without_secrets: bool) -> _StackResult:
 
 def _finish_result(
     file: StackFile, plan: Plan | None, warnings: Iterable[Finding], findings: Iterable[Finding]
-) -> _StackResult:
-    """Print the warnings, and add line numbers to all findings."""
+) -> StackResult:
+    """Add the findings about the file itself, and the line numbers of all errors."""
     too_large = tuple(check_config_size(file))
     if sys.platform == "linux":
         findings = (*too_large, *findings)
     else:  # The stack may work here, but it would fail in a pipeline.
         warnings = (*too_large, *warnings)
-    all_warnings = tuple(warnings)
-    for warning in all_warnings:
-        is_inherited = file.locate(warning).location.file != file.path.name
-        warn(f"{file.path.name}: {file.locate(warning) if is_inherited else warning}")
     ignored = project_file_errors(file.folder, file.config)
-    errors, located = (*ignored, *file.misread_values, *_without_misread(file, findings)), file.locate
-    return _StackResult(
-        file.name, tuple(map(located, errors)), plan, tuple(map(located, all_warnings)), file.has_cluster
-    )
+    errors = (*ignored, *file.misread_values, *_without_misread(file, findings))
+    return StackResult(file.name, tuple(map(file.locate, errors)), plan, tuple(warnings), file.has_cluster)
 
 
 def _without_misread(file: StackFile, findings: Iterable[Finding]) -> Iterator[Finding]:
@@ -208,7 +209,7 @@ def _without_misread(file: StackFile, findings: Iterable[Finding]) -> Iterator[F
     )
 
 
-def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Finding, ...], tuple[Finding, ...]]:
+def _check_project(results: list[StackResult], patches: Path) -> tuple[tuple[Finding, ...], tuple[Finding, ...]]:
     """Return the findings and warnings that belong to the project as a whole, and print the warnings."""
     plans = {result.name: result.plan for result in results if result.has_cluster}
     warnings = (
@@ -221,7 +222,7 @@ def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Fi
     return (*shared_findings(result.findings for result in results), *orphaned_patches(plans, patches)), warnings
 
 
-def _format_results(results: list[_StackResult]) -> Iterator[str]:
+def _format_results(results: list[StackResult]) -> Iterator[str]:
     for result in results:
         summary = _format_count(len(result.findings))
         if result.warnings and not result.findings:

@@ -11,6 +11,7 @@ from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile.values import is_encrypted
 
+_LISTED_VALUES = 3
 _ENCRYPTION_OVERHEAD = 64
 """More than the bytes that encryption adds to a value, so that a secret's size is never overestimated."""
 
@@ -25,7 +26,13 @@ def check_config_size(file: StackFile) -> Iterator[Finding]:
             f"the configuration has {size / 1024:.1f} KiB, but Pulumi passes it in one variable, which Linux limits to"
             f" {limits.CONFIG_BYTES >> 10} KiB"
         )
-        yield Finding(Location(file.path.name), message, "move large values into patches/")
+        largest = sorted(values, key=lambda key: len(values[key]), reverse=True)[:_LISTED_VALUES]
+        sizes = (f"{key.removeprefix(f'{PROJECT}:')} ({len(values[key]) / 1024:.1f} KiB)" for key in largest)
+        message += f"; its largest values: {', '.join(sizes)}"
+        hint = (
+            'move what is not secret to files in patches/manifests/, which a patch reads with include("manifests/NAME")'
+        )
+        yield Finding(Location(file.path.name), message, hint)
 
 
 def _as_passed(value: Any) -> str:

@@ -1,6 +1,7 @@
 """Write generated files into a project without losing anything that is already there."""
 
 import os
+import re
 from collections.abc import Container, Mapping
 from pathlib import Path
 from typing import Any
@@ -90,7 +91,7 @@ def _cluster(text: str) -> Any:
 
 
 def _differs(path: Path, text: str) -> bool:
-    return path.exists() and path.read_text(encoding="utf-8", errors="replace") != text
+    return path.exists() and path.read_text(encoding="utf-8", errors="replace") != re.sub(r"\r\n?", "\n", text)
 
 
 def _other_keys(name: str, folder: Path) -> str:

@@ -390,7 +390,7 @@ def _drop_unrendered_template_errors(findings: tuple[Finding, ...]) -> tuple[Fin
 
 def _with_import_hint(topology: Topology, finding: Finding) -> Finding:
     """A stack that an earlier release imported has only ``secrets.importFrom`` to say so, which the user may remove."""
-    if topology.is_taken_over or not has_import_name(topology, finding.location.file):
+    if topology.is_taken_over or not has_import_name(topology.name, finding.location.file):
         return finding
     hint = "if `talos-stacks import` wrote this patch, set `imported: true` in the stack file"
     return replace(finding, hint=f"{hint}; otherwise {finding.hint}" if finding.hint else hint)

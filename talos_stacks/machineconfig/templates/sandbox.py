@@ -77,7 +77,10 @@ class Sandbox(ImmutableSandboxedEnvironment):
         """Make a call that the syntax check allowed, and charge for its arguments and result."""
         kwargs = {name: value for name, value in kwargs.items() if not name.startswith("_")}  # drop Jinja's internals
         receiver = getattr(called, "__self__", None)
-        context.charge(*arguments, *kwargs.values(), receiver if isinstance(receiver, str) else None)
+        # Only include() takes `secrets`, and inserts them without reading them.
+        read = [value for name, value in kwargs.items() if name != "secrets"]
+        context.charge(*arguments, *read, receiver if isinstance(receiver, str) else None)
+        context.charge(kwargs.get("secrets"), reads=False)
         result = called(*arguments, **kwargs)
         if isinstance(result, str) and has_placeholder(result):
             context.holds_secrets = True

@@ -45,7 +45,12 @@ def derive_images(
     for image in () if is_all_arm else on_arm:
         image["architecture"] = _ARM
     distinct = [image for index, image in enumerate(used) if image not in used[:index]]
-    distinct.sort(key=used.count, reverse=True)
+    architectures = Counter(image.get("architecture") for image in used)
+    # The first image becomes the default for new nodes, so a tie goes to the one that most machines can run.
+    distinct.sort(
+        key=lambda image: (used.count(image), architectures[image.get("architecture")], "overlay" not in image),
+        reverse=True,
+    )
     names = [f"image{number}" if number else DEFAULT_IMAGE for number in range(len(distinct))]
     settings: dict[str, Any] = {"images": dict(zip(names, distinct, strict=True))} if any(distinct) else {}
     settings |= {} if host == _PUBLIC_HOST else {"imageFactory": f"https://{host}"}

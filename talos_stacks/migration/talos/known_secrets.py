@@ -30,6 +30,7 @@ class KnownSecrets:
         self._patterns = {
             name: re.compile("|".join(map(_pattern, _spellings(value)))) for name, value in self._values.items()
         }
+        self._names_by_text: dict[str, list[str]] = {}
 
     def name_of(self, text: str) -> str | None:
         """Return the name of the secret that is exactly this text."""
@@ -55,8 +56,12 @@ class KnownSecrets:
             return list(dict.fromkeys(name for item in items for name in self.names_in(item)))
         if isinstance(value, bool) or not self._patterns:
             return []
-        texts = [decoding.text for decoding in decodings_of(str(value))]
-        return [name for name, pattern in self._patterns.items() if any(map(pattern.search, texts))]
+        text = str(value)
+        if text not in self._names_by_text:  # decoding a large manifest takes seconds
+            texts = [decoding.text for decoding in decodings_of(text)]
+            found = [name for name, pattern in self._patterns.items() if any(map(pattern.search, texts))]
+            self._names_by_text[text] = found
+        return list(self._names_by_text[text])
 
     def mask(self, message: str) -> str:
         """Return a message with ``(secret)`` in place of each secret, or of the start of one."""

@@ -10,6 +10,7 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import kind_of
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.redaction import is_hidden
+from talos_stacks.migration.talos.included_files import is_long_text, is_manifest
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.units import Unit
@@ -78,6 +79,8 @@ class NodeTemplate:
             columns = enumerate(zip(*values, strict=True))
             return [self._merge(setting, (*path, index), column) for index, column in columns]
         if type(first) not in (str, int) or any(self._is_secret(setting.title, path, value) for value in values):
+            raise _NoTemplateError
+        if is_manifest(setting.title, path) or any(map(is_long_text, values)):  # each version gets a file
             raise _NoTemplateError
         return self._from_variables(values) or self._from_new_key(setting, path, values)
 

@@ -119,12 +119,18 @@ class PatchFiles:
     def _text(self, section: Section, topology: Topology) -> str:
         return PatchWriter(section.scope.condition(topology.name), self.secrets).text(section.settings)
 
+    def _write_included_files(self) -> None:
+        for file, text in self.secrets.files.texts.items():
+            (self.project / file).parent.mkdir(exist_ok=True)
+            (self.project / file).write_bytes(text.encode())
+
     def _replace_files(self, texts: dict[str, str]) -> None:
         for file in self.texts:
             (self.project / file).unlink()
         for file, text in texts.items():
             (self.project / file).parent.mkdir(exist_ok=True)
             (self.project / file).write_text(text, encoding="utf-8")
+        self._write_included_files()
         self.texts = texts
 
     def render(self, topology: Topology) -> Iterator[_Rendered]:
@@ -158,6 +164,7 @@ class PatchFiles:
             self._sections[file] = Section(scope, settings)
             (self.project / file).write_text(self.texts[file], encoding="utf-8")
             files.append(file)
+        self._write_included_files()
         return files
 
     def _remove(self, files: Sequence[str]) -> None:

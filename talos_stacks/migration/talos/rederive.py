@@ -4,6 +4,7 @@ They are the difference between the nodes' configs and what one contract generat
 would not give the difference to what another contract generates.
 """
 
+import json
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
@@ -29,17 +30,22 @@ from talos_stacks.machineconfig.placeholder import (
     with_all_markers,
 )
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machineconfig.render import TemplateFile
+from talos_stacks.machineconfig.secret_detection import is_manifest_entry
+from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.templates.environment import render
 from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration, read_patches
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.bindings import VARIABLES
+from talos_stacks.migration.talos.included_files import INCLUSION
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NODE_VARIABLES
 from talos_stacks.migration.talos.patch_files import PatchFiles
 from talos_stacks.migration.talos.scopes import CLEARED, is_scope_condition
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.talos.writing import SecretCollector
-from talos_stacks.migration.yaml_writer import SecretReference
+from talos_stacks.migration.yaml_writer import Expression, SecretReference
 from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Node, Topology
 
@@ -47,7 +53,8 @@ _STRING = r'"(?:\\.|[^"\\\n])*"'
 _WORDS = (*reversed(NODE_VARIABLES), *VARIABLES, "secret", "string", "if", "else", "not")
 _WORD = "|".join([*map(re.escape, _WORDS), r"node\.data\.\w+"])
 _OWN_EXPRESSION = re.compile(
-    rf"(?<=[ \n])\{{\{{ (?:(?:{_STRING}|(?:{_WORD})\b|[ ()~|=])+? \| flow|secret\({_STRING}\)) \}}\}}(?=[:\n]| +#)"
+    rf"(?<=[ \n])\{{\{{ (?:(?:(?P<inclusion>{INCLUSION})|(?:{_STRING}|(?:{_WORD})\b|[ ()~|=])+?) \| flow"
+    rf"|secret\({_STRING}\)) \}}\}}(?=[:\n]| +#)"
     r"|\{\{ '\{' \}\}"
 )
 """An expression as an import writes it: a whole key or value, or an escape in a comment."""
@@ -71,12 +78,12 @@ def _is_plain_section(cluster: str, section: str) -> bool:
 
 
 def _has_only_text_secrets(patch: Patch) -> bool:
-    """Return whether each secret is a whole string. A config has a sample instead of any other type of value."""
+    """Return whether each secret is a whole string or in a manifest. A config has a sample for any other value."""
     try:
         read_patches([patch.text], DEFAULT_RELEASE)
     except ConfigError:
         return False
-    texts = (entry.text for document in parse(patch.text) for entry in document.entries)
+    texts = (entry.text for document in parse(patch.text) for entry in document.entries if not is_manifest_entry(entry))
     return all(read_placeholder(text) for text in texts if has_placeholder(text))
 
 
@@ -114,12 +121,23 @@ class Rederivation:
             documents = carry_over(*self._configs[node.name], generated, options.contract, options.stays)
             config = parse_configuration(dump(documents), str(topology.talos_of(node)))
             machines.append(Machine(node.name, config, node.name, patches=tuple(self._sources(node, options))))
-        written = PatchFiles(machines, project, placeholder_bundle(), _References(), self._is_base)
+        references = _References(dict(self._inclusions(project)))
+        written = PatchFiles(machines, project, placeholder_bundle(), references, self._is_base)
         written.write(topology, taken=[path.relative_to(project).as_posix() for path in project.rglob("*.j2")])
         for file, text in written.texts.items():
             if with_all_markers(text) != text:
                 raise ConfigError(f"{file} would need the value of a secret")
         return written.texts
+
+    def _inclusions(self, project: Path) -> Iterator[tuple[str, Expression]]:
+        """Yield each text that the files include, with the expression that includes it."""
+        sources = Sources(project / "patches")
+        for name, template in self.files.items():
+            file = TemplateFile(sources, project / name, name)
+            for match in _OWN_EXPRESSION.finditer(template):
+                if match["inclusion"]:
+                    quoted, _ = render(match[0], name, file.functions)
+                    yield json.loads(quoted), Expression(match["inclusion"])
 
     def _is_base(self, patch: Patch) -> bool:
         if patch.is_built_in or is_built_in_path(patch.source):
@@ -161,8 +179,12 @@ def _values_at(config: Documents, field: ConfigPath) -> list[tuple[ConfigPath, A
 class _References(SecretCollector):
     """Writes the references that the old files had. A raise cannot add a secret to the stack."""
 
+    def __init__(self, inclusions: Mapping[str, Expression]) -> None:
+        super().__init__()
+        self._by_text = inclusions
+
     def extract(self, title: str, path: ConfigPath, value: Any) -> Any:
-        """Return a copy with a reference in place of each placeholder."""
+        """Return a copy with a reference in place of each placeholder and each included text."""
         if isinstance(value, dict):
             return {self.extract(title, path, key): self.extract(title, path, item) for key, item in value.items()}
         if isinstance(value, list):
@@ -170,4 +192,4 @@ class _References(SecretCollector):
         if isinstance(value, str) and (found := read_placeholder(value)):
             name, is_quoted = found
             return SecretReference(name, is_number=not is_quoted)
-        return value
+        return self._by_text.get(value, value) if isinstance(value, str) else value

@@ -12,6 +12,7 @@ from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.peers import UNLIKE_PEERS, lacks_custom_links
 from talos_stacks.machineconfig.checks.waivers import REMOVED_BY_IMPORT
 from talos_stacks.machineconfig.impact import IMAGES
+from talos_stacks.machineconfig.layers import has_import_name
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machineconfig.placeholder import machine_secrets
@@ -31,7 +32,7 @@ from talos_stacks.migration.talos.secrets import secrets_of
 from talos_stacks.migration.talos.stack import check_machines, stack_of
 from talos_stacks.migration.talos.validation import exposed_secrets, settle
 from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waiver_for_difference, waivers_for
-from talos_stacks.migration.talos.warnings import copied_files, excluded_nodes, import_warnings
+from talos_stacks.migration.talos.warnings import copied_files, copied_manifests, excluded_nodes, import_warnings
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.ports import KUBERNETES_API_PORT
@@ -55,6 +56,8 @@ class ImportedCluster:
     """What the user should know or improve, although the stack works as it is."""
     exposed: Mapping[str, str] = field(default_factory=dict)
     """The known secrets that the files have in plaintext, because the stack file needs them, each with its key."""
+    filled_cluster: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    """The stack file's ``cluster``, with placeholders for the blanks."""
 
 
 def import_cluster(
@@ -68,9 +71,18 @@ def import_cluster(
         patches: The project's patch directory.
         known_secrets: The values that come from encrypted files, by name. See ``ImportedCluster.exposed``.
     """
-    with TemporaryDirectory(prefix="talos-stacks-") as folder:
-        Sources(patches).copy_to(Path(folder, "patches"))
-        return _Import(machines, Path(folder), known_secrets or {}).run(stack)
+    # A repeated import must give the same files, so it starts without the patches of the earlier one. A patch that
+    # it does not write again stays in the project, so the import starts over with that patch.
+    staying: set[str] = set()
+    while True:
+        with TemporaryDirectory(prefix="talos-stacks-") as folder:
+            Sources(patches).copy_to(Path(folder, "patches"))
+            attempt = _Import(machines, Path(folder), known_secrets or {})
+            removed = attempt.remove_earlier_patches(staying)
+            imported = attempt.run(stack)
+        if removed <= imported.files.keys():
+            return imported
+        staying |= removed - imported.files.keys()
 
 
 class _Import:
@@ -84,8 +96,16 @@ class _Import:
         private = {name: value for value, name in machine_secrets(self._bundle) if not name.endswith(".crt>")}
         self._known = KnownSecrets({**known_secrets, **private})
         self._cluster = stack_of(machines, self._bundle, self._known)
-        self._secrets = SecretCollector(self._known)
+        self._secrets = SecretCollector(self._known, self._cluster["name"])
         self._patches = PatchFiles(machines, project, self._bundle, self._secrets)
+
+    def remove_earlier_patches(self, staying: Collection[str]) -> set[str]:
+        """Remove the patches that are named like those of this import, except ``staying``. Return their paths."""
+        files = (path.relative_to(self._project).as_posix() for path in self._project.glob("patches/**/*.j2"))
+        earlier = {file for file in files if has_import_name(self._cluster["name"], file) and file not in staying}
+        for file in earlier:
+            (self._project / file).unlink()
+        return earlier
 
     def run(self, stack: str) -> ImportedCluster:
         cluster = self._cluster
@@ -109,10 +129,12 @@ class _Import:
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
         warnings += import_warnings(plan, self._machines)
         warnings += copied_files(self._patches.settings, self._secrets.values.values())
+        warnings += copied_manifests(self._secrets.files.texts)
         warnings += excluded_nodes(self._patches.exclusions)
         sources = [patch for machine in self._machines for patch in machine.patches]
+        stack_text = stack_file(cluster, list(dict.fromkeys(sources)), self._secrets)
         return ImportedCluster(
-            {f"Pulumi.{stack}.yaml": stack_file(cluster, list(dict.fromkeys(sources)), self._secrets), **files},
+            {f"Pulumi.{stack}.yaml": stack_text, **files, **self._secrets.files.texts},
             self._secrets.values,
             self._bundle,
             plan,
@@ -120,6 +142,7 @@ class _Import:
             blanks_in(cluster),
             tuple(warnings),
             exposed,
+            with_placeholders(cluster),
         )
 
     def _store_data(self, data: NodeData) -> Topology:

@@ -110,6 +110,13 @@ def copied_files(settings: Iterable[PatchSetting], secrets: Collection[str]) -> 
         yield Finding(Location(), message, 'read them before you commit, and move any password to {{ secret("NAME") }}')
 
 
+def copied_manifests(files: Iterable[str]) -> Iterator[Finding]:
+    """Name the manifests that became files. No rule recognizes a password in every kind of object."""
+    if manifests := [file for file in files if file.endswith(".yaml")]:
+        message = f"the inline manifests are in {', '.join(manifests)}, in plaintext apart from their secrets"
+        yield Finding(Location(), message, "read them before you commit (docs/reference/import.md#inline-manifests)")
+
+
 def excluded_nodes(exclusions: Mapping[str, Sequence[str]]) -> Iterator[Finding]:
     """Name the nodes that an edit of a shared patch will not reach, because they could not share its settings."""
     for file, names in exclusions.items():

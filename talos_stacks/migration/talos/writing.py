@@ -5,8 +5,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from talos_stacks.findings import Path
+from talos_stacks.findings import Path, secret_placeholder
 from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.placeholder import has_only_yaml_characters
 from talos_stacks.machineconfig.redaction import is_hidden, manifest_looks_secret
 from talos_stacks.machinery.structure import Scalar, Struct
 from talos_stacks.machinery.yaml.commented import Annotated, Inline, annotate
@@ -14,17 +15,21 @@ from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos.derive_patches import type_at
+from talos_stacks.migration.talos.included_files import IncludedFiles, is_long_text, is_manifest
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
+from talos_stacks.migration.talos.manifest_secrets import find_secret_spans, without_certificates
 from talos_stacks.migration.talos.placed_comments import comments_for
 from talos_stacks.migration.talos.settings import patch_of
 from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch
 from talos_stacks.migration.talos.stack_comments import comments_on_list, notes_on_key
 from talos_stacks.migration.talos.topics import Placed
-from talos_stacks.migration.yaml_writer import SecretReference, block
+from talos_stacks.migration.yaml_writer import Expression, SecretReference, block
 
 _TOP_LEVEL_KEYS = ("machine", "cluster")
 _PUBLIC_KEYS = frozenset(("acceptedCAs", "publicKey"))
 """The keys whose values are encoded like secrets, but are public."""
+_LABEL_KEYS = ("path", "mountPath", "name")
+"""The keys beside a text after which its file is named."""
 _TYPE_KEYS = (("apiVersion",), ("kind",))
 _RESERVED_NAMES = (MACHINE_SECRETS_KEY, "cluster", "foundation")
 """The config keys that the program reads for another purpose."""
@@ -34,14 +39,21 @@ _TEMPLATE_START = re.compile(r"\{(?=[{%#])")
 class SecretCollector:
     """Collects the values that must not be written to a file, and names each one."""
 
-    def __init__(self, known: KnownSecrets | None = None) -> None:
+    def __init__(self, known: KnownSecrets | None = None, cluster: str = "") -> None:
+        """``cluster`` starts the names of the files that hold manifests and other long texts."""
         self.values: dict[str, str] = {}
         self.known = known or KnownSecrets({})
+        self.files = IncludedFiles(cluster)
+        self._inclusions: dict[tuple[str, str], Expression | None] = {}
 
     def extract(self, title: str, path: Path, value: Any) -> Any:
-        """Return a copy with each possible secret replaced by a reference to a stack secret."""
+        """Return a copy with references: to a stack secret for each possible secret, and to a file for a manifest."""
         if isinstance(value, dict):
-            return {self._key(title, path, key): self.extract(title, (*path, key), item) for key, item in value.items()}
+            return {
+                self._key(title, path, key): self._as_file(title, path, value, key)
+                or self.extract(title, (*path, key), item)
+                for key, item in value.items()
+            }
         if isinstance(value, list):
             return [self.extract(title, (*path, index), item) for index, item in enumerate(value)]
         if path in _TYPE_KEYS or path[-1] == "$patch" or not isinstance(value, str | int | float) or value == "":
@@ -64,6 +76,39 @@ class SecretCollector:
         """Return the comments of an entry without the lines that may have a secret."""
         above, beside, below = map(self.public_comments, (comments.above, [comments.beside], comments.below))
         return Comments(tuple(above), "".join(beside), tuple(below))
+
+    def _as_file(self, title: str, path: Path, section: Mapping[str, Any], key: str) -> Expression | None:
+        """Move the value of a key to a file if it is a manifest or a long public text, and return its expression."""
+        text = section[key]
+        has_manifest = is_manifest(title, (*path, key))
+        if not (isinstance(text, str) and text and (has_manifest or is_long_text(text))):
+            return None
+        label = next((section[own] for own in _LABEL_KEYS if isinstance(section.get(own), str)), key)
+        name = key if self.known.names_in(label) else label
+        if (name, text) not in self._inclusions:  # the search for secrets is slow, and a patch is written repeatedly
+            if not has_only_yaml_characters(text):
+                inclusion = None
+            elif has_manifest:
+                inclusion = self._manifest_file(name, text)
+            elif self.known.names_in(text) or is_hidden(title, (*path, key), without_certificates(text)):
+                inclusion = None
+            else:
+                inclusion = self.files.add(name, ".txt", text)
+            self._inclusions[name, text] = inclusion
+        return self._inclusions[name, text]
+
+    def _manifest_file(self, name: str, text: str) -> Expression | None:
+        spans = find_secret_spans(text, self.known)
+        if spans is None:
+            return None
+        pieces: list[str] = []
+        secrets: list[str] = []
+        position = 0
+        for span in spans:
+            secrets.append(self._hide(MAIN, span.words, text[span.start : span.end]).name)
+            pieces += [text[position : span.start], secret_placeholder(secrets[-1])]
+            position = span.end
+        return self.files.add(name, ".yaml", "".join(pieces) + text[position:], secrets)
 
     def _key(self, title: str, path: Path, key: str) -> str | SecretReference:
         """Hide a key of a free-form map. A field of Talos's own may equal a secret by chance, but reveals nothing."""

@@ -10,11 +10,13 @@ from typing import Any
 
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
-from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
+from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets, secrets_in
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.samples import with_samples
+from talos_stacks.machineconfig.secret_detection import is_manifest_entry
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load as load_yaml
 from talos_stacks.simulator.lab.secret_guesses import SecretField, likely_values, other_values, random_key
@@ -32,8 +34,11 @@ def formatted_secrets(cluster: Any, patches: Path) -> dict[str, str]:
 
 def _secret_data(plan: Plan) -> dict[str, str]:
     """Return values for the secrets in the ``data`` of Kubernetes Secrets, which the API server decodes as base64."""
-    objects = secret_objects(plan.secret_manifests, {}).values()
-    return {name: random_key() for secret in objects for name in secrets_in(str(secret.get("data")))}
+    patches = {*plan.secret_manifests, *(patch for own in plan.patches.values() for patch in own if patch.is_secret)}
+    entries = (entry for patch in patches for document in parse(patch.text) for entry in document.entries)
+    manifests = (entry.text for entry in entries if is_manifest_entry(entry))
+    values = (value for manifest in manifests for value in encoded_values(manifest))
+    return {name: random_key() for value in values for name in secrets_in(value)}
 
 
 class _Search:

@@ -1,5 +1,6 @@
 """Whatever an import writes, `raise-contract` brings to the newest contract without an edit."""
 
+import json
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -7,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.commands.raise_contract.files import write
+from talos_stacks.cli.commands.raise_contract.imported import derivable_files
 from talos_stacks.cli.commands.raise_contract.plan import RaisePlan, plan_raise, target_contract
 from talos_stacks.cli.commands.raise_contract.report import report_text
 from talos_stacks.cli.project.stackfile import read
@@ -17,7 +19,7 @@ from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machinery import Configuration
 from talos_stacks.migration.talos import SourcePatch
 from talos_stacks.releases.versions import Contract
-from tests.migration.talos.clusters import NAME, PLAIN, STATIC, OlderCluster
+from tests.migration.talos.clusters import MANIFEST, NAME, PLAIN, STATIC, OlderCluster
 from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs
 from tests.migration.talos.imported import Imported, import_example
 from tests.oracle.library import query_library
@@ -83,6 +85,18 @@ def test_list_that_a_role_adds_to_at_its_start_stays_shared(tmp_path: Path) -> N
     assert [file["path"] for file in raised["worker-1"].find("machine", "files")] == ["/var/own", "/var/all"]
     files = sorted(name for name, text in read_files(tmp_path / "patches").items() if b"/var/" in text)
     assert files == ["all/70-prod-role-files.yaml.j2", "all/71-prod-files.yaml.j2"]
+
+
+def test_manifests_stay_in_their_files_and_keep_their_secrets(tmp_path: Path) -> None:
+    secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: login}\nstringData: {word: hush}\n"
+    texts = {"login": secret, "plain": MANIFEST, "windows": secret.replace("\n", "\r\n")}
+    manifests = [{"name": name, "contents": text} for name, text in texts.items()]
+    patches = (json.dumps({"cluster": {"inlineManifests": manifests}}), "cluster: {network: {cni: {name: none}}}")
+    imported = import_example(replace(CLUSTER, controlplane=patches), tmp_path)
+    assert len([file for file in derivable_files(tmp_path, imported.plan()).values() if "include(" in file]) == 1
+    documents = raise_fully(imported)["cp-1"].of_kind("KubeInlineManifestConfig")
+    assert {document.name: document.values["manifest"] for document in documents} == texts
+    assert b"".join(read_files(tmp_path / "patches").values()).count(b"include(") == len(texts)
 
 
 def test_own_ipv6_node_mask_is_kept(tmp_path: Path) -> None:

@@ -164,6 +164,17 @@ def test_architecture_is_written_for_the_cluster_or_for_an_image(tmp_path):
     assert [topology.architecture_of(node) for node in topology.nodes] == ["amd64", "amd64", "arm64"]
 
 
+def test_default_image_is_not_that_of_a_single_board_among_equally_common_ones(tmp_path):
+    board = {"overlay": {"image": "siderolabs/sbc-raspberrypi", "name": "rpi_generic"}}
+    images = {"cp-1": board, "cp-2": {"extensions": ["siderolabs/zfs"]}, "worker-1": {}}
+    texts = {}
+    for name, image in images.items():
+        installer = f"factory.talos.dev/metal-installer/{Schematic.of(Image.model_validate(image)).id}:{TALOS}"
+        texts[name] = configurations(ExampleCluster(image=installer))[name]
+    cluster = import_example(texts, tmp_path, images=tuple(images.values())).cluster
+    assert cluster["images"]["default"] == images["cp-2"]
+
+
 def test_encrypted_value_in_two_places_becomes_one_secret(tmp_path):
     name = "api.example.net"
     patches = (f"machine: {{certSANs: [{name}]}}", document("KubeAPIServerConfig", certExtraSANs=[name]))

@@ -8,6 +8,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.cli.commands.import_.final_check import check_before_writing, check_kept_stack_file, stack_secrets
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.commands.kubeadm.options import finding_json, parse_stack_name
 from talos_stacks.cli.configs.compare import running_and_rendered
@@ -22,14 +23,14 @@ from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.placeholder import machine_secrets
-from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster
+from talos_stacks.project import is_project, stack_names
 from talos_stacks.releases.versions import Version, parse_tag
 
 _EXIT_FINDINGS = 2
 EXIT_CODES = """exit codes:
-  0  the stack renders the machine configs that the nodes have
+  0  the stack renders the machine configs that the nodes have, and passes `check`
   1  error; see stderr
   2  there are differences, or blanks to fill in"""
 
@@ -81,17 +82,25 @@ def import_machines(
     if version := getattr(options, "talos_version", None):
         machines = [replace(machine, running_talos=version, running_tag="") for machine in machines]
     secrets = (secrets or SourceSecrets()).without_versions(machines)
+    # The patches of the project that gets the stack apply to it too.
+    project = options.out if options.out is not None and is_project(options.out) else resolve_project(options)
     with secrets.masked_errors():
-        imported = import_cluster(machines, options.name, resolve_project(options) / "patches", secrets.values)
+        imported = import_cluster(machines, options.name, project / "patches", secrets.values)
         differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]
     secrets.reject_exposed(imported.exposed)
-    imported = replace(imported, warnings=(*imported.warnings, *unused))
+    with secrets.masked_errors():
+        warnings = check_before_writing(options.name, imported, project, secrets)
+    imported = replace(imported, warnings=(*imported.warnings, *warnings, *unused))
     if options.out is not None:
         # Without its secrets, the stack file would create a new cluster, so the backend must be available.
         if backend.run_in_project(options.out, "whoami").returncode:
             raise CliError("nothing was written; log in to the state backend first with `talos-stacks pulumi login`")
+        had_stack_file = options.name in stack_names(options.out)
         write_stack_files(options.name, imported.files, options.out, force=options.force)
         _store_secrets(read(options.name, options.out), imported)
+        if had_stack_file and not imported.blanks:
+            with secrets.masked_errors():
+                check_kept_stack_file(options.name, options.out)
     if options.output == "json":
         print_json(_to_json(options.name, imported, differences, secrets))
     else:
@@ -138,7 +147,7 @@ def _differences(stack: str, imported: ImportedCluster, machines: Sequence[Machi
 def _store_secrets(stack: StackFile, imported: ImportedCluster) -> None:
     """Create the stack, and store the machine secrets and the secrets that its patches use."""
     backend.create_stack(stack)
-    for name, value in {MACHINE_SECRETS_KEY: write_secrets_yaml(imported.bundle), **imported.secrets}.items():
+    for name, value in stack_secrets(imported).items():
         backend.set_secret(stack, name, value)
     print_progress(f"encrypted {plural(1 + len(imported.secrets), 'secret')} in {stack.path.name}; commit that file")
 

@@ -1,0 +1,162 @@
+"""Inline manifests become readable files, and an import that succeeds passes `check`."""
+
+import json
+from pathlib import Path
+from subprocess import CompletedProcess
+
+import pytest
+
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.main import main
+from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
+from talos_stacks.simulator.lab.secret_formats import formatted_secrets
+from tests.documents import document
+from tests.migration.talos.clusters import ExampleCluster, OlderCluster, configurations
+from tests.migration.talos.imported import import_example
+from tests.projects import read_files
+
+FILE = "patches/manifests/prod-cni.yaml"
+ACCOUNT = "apiVersion: v1\nkind: ServiceAccount\nmetadata:\n  name: agent\nautomountServiceAccountToken: false\n"
+CERTIFICATE = f"-----BEGIN CERTIFICATE-----\n{'J7x0Qm3Zk9Yb2Lp8Tn4Vw1Hs' * 4}\n-----END CERTIFICATE-----\n"
+
+
+def kubernetes_object(kind: str, body: str) -> str:
+    return f"apiVersion: v1\nkind: {kind}\nmetadata: {{name: login}}\n{body}"
+
+
+SECRET = kubernetes_object("Secret", "data:\n  tls.key: hushAAAA\n")
+
+
+def with_manifest(text: str) -> ExampleCluster:
+    return ExampleCluster(controlplane=(document("KubeInlineManifestConfig", name="cni", manifest=text),))
+
+
+def older_with_manifest(text: str, **options) -> ExampleCluster:
+    patch = json.dumps({"cluster": {"inlineManifests": [{"name": "cni", "contents": text}]}})
+    return OlderCluster(controlplane=(patch,), **options)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        ACCOUNT.rstrip(),
+        f"{ACCOUNT}\n\n",
+        f"{ACCOUNT}---\n{ACCOUNT}".replace("\n", "\r\n", 3),
+        kubernetes_object("ConfigMap", f"data:\n  rule: '{{{{ $labels.pod }}}}'\n  ca: {json.dumps(CERTIFICATE)}\n"),
+        kubernetes_object("CustomResourceDefinition", "spec: {description: 'for example, password: admin'}\n"),
+    ],
+    ids=["no last newline", "blank lines", "mixed line endings", "braces and a certificate", "schema"],
+)
+def test_public_manifest_becomes_a_file_with_the_same_bytes(text, tmp_path):
+    result = import_example(with_manifest(text), tmp_path).result
+    assert (result.files[FILE], result.secrets) == (text, {})
+
+
+def test_only_the_secrets_of_a_manifest_are_encrypted(tmp_path):
+    hidden = [
+        SECRET,
+        kubernetes_object("Secret", "stringData:\n  größe: 'hush ''b'''\n  pem: |\n    hush c\n    hush d\n  e: ''\n"),
+        kubernetes_object("Secret", "x: &word hush-e\nstringData: {a: *word, b: *word}\n"),
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": [json.loads(
+            '{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}, "data": {"a": "hushBBBB"}}'
+        )]}) + "\n",
+        kubernetes_object("Pod", "spec:\n  env:\n    - name: DB_PASSWORD\n      value: hush-f\n"),
+        kubernetes_object("ConfigMap", "data:\n  url: https://me:hush@example.net\n  a: b # token: hush-g\n"),
+        kubernetes_object("ConfigMap", "data: {motto: say hush-known, hush-known: a}\n"),
+        "".join(f"# {line}\n" for line in SECRET.splitlines()),
+    ]  # fmt: skip
+    text = "---\n".join([ACCOUNT, *hidden, ACCOUNT])
+    result = import_example(older_with_manifest(text), tmp_path, {"MOTTO": "hush-known"}).result
+    assert "hush" not in "".join(result.files.values())
+    assert result.files[FILE].count(ACCOUNT) == 2 and "  tls.key: <secret loginTlsKey>\n" in result.files[FILE]
+    assert result.secrets["loginTlsKey"] == "hushAAAA"
+
+
+def test_manifest_that_the_source_encrypts_as_a_whole_stays_one_secret(tmp_path):
+    result = import_example(with_manifest(ACCOUNT), tmp_path, {"cni": ACCOUNT}).result
+    assert FILE not in result.files and result.secrets == {"cni": ACCOUNT}
+
+
+def test_known_secret_that_spans_several_values_is_not_written(tmp_path):
+    text = kubernetes_object("ConfigMap", "data: {hu: sh}\n")
+    assert FILE not in import_example(with_manifest(text), tmp_path, {"pair": "hu: sh"}).result.files
+
+
+def test_long_public_text_becomes_a_file(tmp_path):
+    roots = CERTIFICATE * 100
+    file = {"path": "/var/etc/hosts", "op": "create", "content": "10.0.0.1 a.example.net\n" * 400}
+    secret_file = {"path": "/var/etc/login", "op": "create", "content": f"{file['content']}password=hush\n"}
+    patches = (json.dumps({"machine": {"files": [file, secret_file]}}),)
+    example = ExampleCluster(all=(*patches, document("TrustedRootsConfig", name="company", certificates=roots)))
+    result = import_example(example, tmp_path).result
+    assert result.files["patches/manifests/prod-var-etc-hosts.txt"] == file["content"]
+    assert result.files["patches/manifests/prod-company.txt"] == roots
+    assert list(result.secrets.values()) == [secret_file["content"]]
+
+
+def test_rehearsal_gets_base64_for_the_data_of_a_secret(tmp_path):
+    imported = import_example(with_manifest(SECRET), tmp_path)
+    assert encoded_values(SECRET) == ["hushAAAA"]
+    assert formatted_secrets(imported.cluster, imported.patches)["loginTlsKey"].endswith("=")
+
+
+class Project:
+    """A project to import into. Its secrets are appended to the stack file as text of the same length."""
+
+    def __init__(self, folder: Path, monkeypatch) -> None:
+        self.folder, self.configs = folder / "project", folder / "configs"
+        self.folder.mkdir()
+        self.configs.mkdir()
+        (self.folder / "talos-stacks.json").write_text("{}")
+        (self.folder / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
+        monkeypatch.setattr(backend, "run_in_project", lambda *_: CompletedProcess((), 0))
+        monkeypatch.setattr(backend, "create_stack", lambda _: None)
+        monkeypatch.setattr(backend, "set_secret", lambda _, name, value: self.set_secret(name, value))
+
+    def set_secret(self, name: str, value: str) -> None:
+        file = self.folder / "Pulumi.prod.yaml"
+        if f"talos-stacks:{name}:" not in file.read_text():
+            file.write_text(f"{file.read_text()}  talos-stacks:{name}: {'x' * len(value)}\n")
+
+    def use(self, example: ExampleCluster) -> None:
+        (self.configs / "cp-1.yaml").write_text(configurations(example)["cp-1"])
+
+    def run_import(self) -> int:
+        source = ["talosctl", str(self.configs), "--control-plane=cp-1=10.1.0.11"]
+        return main(["import", *source, "--stack=prod", f"--out={self.folder}"])
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch) -> Project:
+    return Project(tmp_path, monkeypatch)
+
+
+def test_import_of_a_large_manifest_passes_check_and_can_be_repeated(project):
+    large = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * 70_000}}}\r\n")
+    project.use(with_manifest("---\n".join([ACCOUNT, large, SECRET])))
+    assert project.run_import() == 0
+    assert main(["check", "--stack=prod", f"--project={project.folder}"]) == 0
+    files = read_files(project.folder)
+    assert project.run_import() == 0 and read_files(project.folder) == files
+
+
+def test_import_writes_nothing_if_the_secrets_exceed_the_size_limit(project, capsys):
+    project.use(with_manifest(kubernetes_object("Secret", f"stringData: {{big: {'hush' + ' a' * 67_500}}}\n")))
+    assert project.run_import() == 1 and not (project.folder / "Pulumi.prod.yaml").exists()
+    error = " ".join(capsys.readouterr().err.split())
+    assert "its largest values: loginBig (131." in error and "remove loginBig" in error and "hush" not in error
+
+
+def test_repeated_import_fails_while_the_stack_file_has_an_oversized_secret_of_an_earlier_one(project, capsys):
+    project.use(with_manifest(ACCOUNT))
+    assert project.run_import() == 0
+    project.set_secret("earlier", "x" * 140_000)
+    assert project.run_import() == 1 and "largest values: earlier" in " ".join(capsys.readouterr().err.split())
+
+
+def test_import_accounts_for_the_patches_of_the_project_that_it_writes_to(project):
+    (project.folder / "patches/all").mkdir(parents=True)
+    (project.folder / "patches/all/70-prod-old.yaml.j2").write_text("machine: {env: {STALE: a}}\n")
+    project.use(ExampleCluster())
+    assert project.run_import() == 0
+    assert any(b"$patch: delete" in text and b"env" in text for text in read_files(project.folder).values())
