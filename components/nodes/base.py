@@ -295,6 +295,11 @@ class PlatformModule(ABC):
         return None
 
     @staticmethod
+    async def lost_devices(platform: Any, name: str, /) -> Sequence[str]:
+        """Ask the ``Platform`` component for the devices and disks of a node's machine that a new one would lack."""
+        return ()
+
+    @staticmethod
     async def is_running(platform: Any, name: str, /) -> bool | None:
         """Ask the ``Platform`` component whether a node's machine runs. Return None if there is no answer."""
         return None

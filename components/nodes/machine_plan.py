@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 import pulumi
 
@@ -53,6 +54,8 @@ class MachinePlan:
 
     async def _report(self, name: str) -> None:
         change = await self._module.compare_machine(self._platform, name) or self._compare_with_state(name)
+        if change and change.is_replaced:
+            change = replace(change, lost_devices=await self._module.lost_devices(self._platform, name))
         if change:
             send(ProgramReport(machines={name: change}))
 

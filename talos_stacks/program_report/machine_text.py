@@ -24,8 +24,10 @@ def describe_change(change: MachineChange) -> list[str]:
     for disk in change.detached_disks:
         fate = "stays as an unused disk" if disk.belongs_to_vm else "stays"
         lines.append(f"{_label(disk)}: detached{_details(disk, before)}; its data {fate}")
+    lines += [f"not on the new VM: {device}" for device in change.lost_devices]
     if before.unread:
-        lines.append(f"the old values come from the state, because {before.unread}")
+        unknown = " and may lack devices" if change.is_replaced else ""
+        lines.append(f"the old values come from the state{unknown}, because {before.unread}")
     return lines
 
 

@@ -57,6 +57,8 @@ class MachineChange:
     is_replaced: bool = False
     is_given_up: bool = False
     """The old VM is on an offline host, so it is only dropped from the state."""
+    lost_devices: Sequence[str] = ()
+    """What the old VM has and its replacement lacks, apart from the deleted disks. Each line ends with a hint."""
 
     @property
     def detached_disks(self) -> list[Disk]:

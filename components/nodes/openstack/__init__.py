@@ -34,6 +34,7 @@ class OpenStack(PlatformModule):
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
     identify = staticmethod(identify)
+    lost_devices = staticmethod(Platform.lost_devices)
     is_running = staticmethod(Platform.is_running)
     obstacles = staticmethod(Platform.obstacles)
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
 
-_ROOT_DEVICES = ("/dev/vda", "/dev/sda", "/dev/xvda")
+ROOT_DEVICES = ("/dev/vda", "/dev/sda", "/dev/xvda")
 _IN_USE_VERSION = {"OpenStack-API-Version": "volume 3.42"}
 """The first microversion that extends an attached volume."""
 _POLL_INTERVAL = 1.0  # seconds
@@ -27,11 +27,16 @@ async def extend_boot_volume(session: Session, server_id: str, size: int, timeou
         raise CloudError(f"the boot volume {volume['id']} is {volume['status']}, and still has {volume['size']} GiB")
 
 
-async def _find(session: Session, server_id: str) -> str:
+async def list_attachments(session: Session, server_id: str) -> list[dict[str, Any]]:
+    """Return the volume attachments of a server. Raises CloudError."""
     listed = await session.get("compute", f"/servers/{server_id}/os-volume_attachments", "list the server's volumes")
-    for attachment in listed["volumeAttachments"]:
+    return list(listed["volumeAttachments"])
+
+
+async def _find(session: Session, server_id: str) -> str:
+    for attachment in await list_attachments(session, server_id):
         path = f"/volumes/{attachment['volumeId']}"
-        if attachment.get("device") in _ROOT_DEVICES and (await _settled(session, path))["bootable"] == "true":
+        if attachment.get("device") in ROOT_DEVICES and (await _settled(session, path))["bootable"] == "true":
             return path
     raise CloudError(f"server {server_id} has no bootable volume as its first disk")
 

@@ -63,6 +63,10 @@ class Platform(pulumi.ComponentResource):
         """Return why Nova would reject an update of a node's server, or its deletion if ``update`` is None."""
         return await self._queries.obstacles(name, update)
 
+    async def lost_devices(self, name: str) -> Sequence[str]:
+        """Return what a node's server has and its replacement lacks."""
+        return await self._queries.lost_devices(name)
+
     async def extend_boot_volume(self, name: str, size: int) -> None:
         """Extend the boot volume of a node's server. Raises ``pulumi.RunError``."""
         await self._queries.extend_boot_volume(name, size)

@@ -36,6 +36,7 @@ class Proxmox(PlatformModule):
     find_outage = staticmethod(find_outage)
     identify = staticmethod(Platform.identify)
     compare_machine = staticmethod(Platform.compare_machine)
+    lost_devices = staticmethod(Platform.lost_devices)
     is_running = staticmethod(Platform.is_running)
     is_kept_running = staticmethod(Platform.is_kept_running)
     unconfirmed_change = staticmethod(Platform.unconfirmed_change)

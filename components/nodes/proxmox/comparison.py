@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
 
+from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
 from talos_stacks.pulumi_cli.vm_values import observed_machine, stored_machine
 from talos_stacks.pulumi_state import StateIndex
@@ -13,6 +14,7 @@ from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
 from ..base import PlatformArgs
 from .deployed import DeployedVm
 from .identity import identity_problem
+from .lost_devices import find_lost_devices
 from .migrations import Migrations
 from .observations import Observations
 from .provider import settings_of, vm_of
@@ -55,21 +57,35 @@ class VmComparison:
         old = replace(old, disks=disks, settings=_stored_settings(vm.outputs))
         return MachineChange(old, self._updated(node, vm, old))
 
+    async def lost_devices(self, name: str) -> list[str]:
+        """Return what a node's VM has and its replacement lacks, or nothing if the VM cannot be read."""
+        observed = await self._observe(name, self._vms[name])
+        if isinstance(observed, str):
+            return []
+        return list(find_lost_devices(observed, self._nodes[name], self._settings))
+
     async def _existing(self, name: str, vm: DeployedVm) -> Machine:
+        observed = await self._observe(name, vm)
+        if isinstance(observed, str):
+            return stored_machine(vm.outputs, observed)
+        return observed_machine(observed, vm.outputs)
+
+    async def _observe(self, name: str, vm: DeployedVm) -> ObservedVm | str:
+        """Return a VM as Proxmox VE has it, or the reason why it cannot be read."""
         outage = self._args.outage
         host = outage.migrated.get(name, vm.host)
         if host in outage.offline:
-            return stored_machine(vm.outputs, f"its host {host} is offline")
+            return f"its host {host} is offline"
         observation = await self._observations.first(vm.vm_id)
         if observation.error:
-            return stored_machine(vm.outputs, observation.error)
+            return observation.error
         if not observation.has_token:
-            return stored_machine(vm.outputs, "the stack has no API token")
+            return "the stack has no API token"
         if observation.is_missing:
-            return stored_machine(vm.outputs, "the token sees no guest with its ID")
+            return "the token sees no guest with its ID"
         if observation.vm is None or identity_problem(name, vm, observation):
-            return stored_machine(vm.outputs, "another guest has its ID")
-        return observed_machine(observation.vm, vm.outputs)
+            return "another guest has its ID"
+        return observation.vm
 
     def _declared(self, node: ProxmoxNode, vm: DeployedVm | None) -> Machine:
         """Return a new VM."""

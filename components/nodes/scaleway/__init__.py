@@ -35,6 +35,7 @@ class Scaleway(PlatformModule):
     kubernetes_secrets = staticmethod(Platform.kubernetes_secrets)
     is_unnoticed = staticmethod(changes_only_user_data)
     identify = staticmethod(identify)
+    lost_devices = staticmethod(Platform.lost_devices)
     is_running = staticmethod(Platform.is_running)
     obstacles = staticmethod(Platform.obstacles)
 

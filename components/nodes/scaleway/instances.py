@@ -94,6 +94,20 @@ class Instances:
         server = await self._get(name)
         return server.state == "running" if server else None
 
+    async def lost_devices(self, name: str) -> list[str]:
+        """Return what an Instance has and its replacement lacks. Warn if Scaleway does not say."""
+        server = await self._get(name)
+        if server is None:
+            return []
+        volumes = other_volumes(self._topology, self._nodes[name], self._deployed, server)
+        own_nic = self._deployed.nics.get(name, {}).get("id", "").rpartition("/")[2]
+        networks = [network for nic, network in server.private_nics.items() if nic != own_nic]
+        return [
+            *(f"volume {volume}; unless a CSI driver attaches it, attach it afterward" for volume in volumes),
+            *(f"NIC in the private network {network}; add it again afterward" for network in networks),
+            *(f"public address {address}; attach one again afterward" for address in server.public_addresses),
+        ]
+
     async def obstacles(self, name: str, *, is_deleted: bool) -> list[str]:
         """Return why an Instance cannot be deleted, or cannot get the changes in the stack file."""
         try:

@@ -161,7 +161,7 @@ def _check_new_node(
 
 def _is_own_node(topology: Topology, server: Server) -> bool:
     """Return whether an Instance is a node of this cluster, judging by its tags and its private NIC."""
-    return server.has_private_nic and _has_own_tags(topology, server)
+    return bool(server.private_nics) and _has_own_tags(topology, server)
 
 
 def _has_own_tags(topology: Topology, server: Server) -> bool:

@@ -1,7 +1,7 @@
 """Scaleway Instances and their types. All functions raise ScalewayError."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
@@ -33,7 +33,9 @@ class Server:
     tags: tuple[str, ...]
     volumes: frozenset[str]
     """The IDs of the attached volumes, without the root volume."""
-    has_private_nic: bool
+    private_nics: Mapping[str, str]
+    """The ID of each NIC's private network, by the NIC's ID."""
+    public_addresses: tuple[str, ...]
     has_image: bool
     """Whether the image that it was created from still exists."""
     is_protected: bool
@@ -75,10 +77,11 @@ def _parse_server(server: dict[str, Any]) -> Server:
         server["name"],
         tuple(server["tags"]),
         frozenset(volume["id"] for slot, volume in server["volumes"].items() if slot != _ROOT_SLOT),
-        has_private_nic=bool(server["private_nics"]),
         has_image=bool(server["image"]),
         is_protected=server["protected"],
         state=server["state"],
+        private_nics={nic["id"]: nic["private_network_id"] for nic in server["private_nics"]},
+        public_addresses=tuple(address["address"] for address in server.get("public_ips") or ()),
     )
 
 

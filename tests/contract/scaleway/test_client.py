@@ -65,7 +65,7 @@ async def test_instance_is_listed_without_its_root_volume(play: Play) -> None:
     attached = next(item for item in find(NIC, "GET", "servers/ID") if item.body["server"]["private_nics"])
     play([attached.as_list("servers", "server")])
     (server,) = await instances.list_servers(Client("key"), ZONE, "project")
-    assert (server.id, server.volumes, server.has_private_nic) == (attached.body["server"]["id"], set(), True)
+    assert (server.id, server.volumes, len(server.private_nics)) == (attached.body["server"]["id"], set(), 1)
 
 
 async def test_unattached_gateway_address_has_no_ports(play: Play) -> None:
