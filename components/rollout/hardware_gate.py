@@ -31,7 +31,8 @@ class HardwareGate(RolloutPart):
     """Checks all new bare-metal nodes before the first of them is configured, and all running ones before a change.
 
     A machine that cannot be checked that early is checked right before its own config: one that still runs kubeadm or
-    has yet to be reset, a VM whose devices change in this update, and a node that first gets another image.
+    has yet to be reset, a VM whose devices change in this update, and a node that first gets another image. A new
+    VM is checked only if it has a TPM key, which needs Secure Boot.
     """
 
     def __init__(self, context: RolloutContext) -> None:
@@ -55,7 +56,7 @@ class HardwareGate(RolloutPart):
 
     async def check(self, node: Node, *, is_new: bool) -> None:
         """Check a node that `check_all` could not check. Raises RunError."""
-        if (node.name, is_new) not in self._checked and (node.selected_disk or not is_new):
+        if (node.name, is_new) not in self._checked:
             self._reject(node, await self._check(node, is_new=is_new, wait=True))
 
     async def fits(self, node: Node) -> bool:
@@ -99,9 +100,11 @@ class HardwareGate(RolloutPart):
 
     async def _check(self, node: Node, *, is_new: bool, wait: bool) -> str:
         """Return a node's errors with its hardware, or an empty string. Without ``wait``, skip a silent machine."""
-        from talos_stacks.lifecycle.inspection.fit import changes_hardware_use
+        from talos_stacks.lifecycle.inspection.fit import changes_hardware_use, seals_tpm_key
 
         config = await self._registry.config_of(node.name)
+        if is_new and not (node.selected_disk or seals_tpm_key(self._topology, node, config)):
+            return ""
         applied = "" if is_new or node.name not in self._state.nodes else self._state.nodes[node.name].text
         if not config or not (is_new or (applied and changes_hardware_use(applied, config))):
             return ""
@@ -114,7 +117,7 @@ class HardwareGate(RolloutPart):
             if isinstance(result, Unmet):
                 return result if wait else None
             fit = result
-            if fit and fit.errors and not node.selected_disk:
+            if fit and fit.errors and applied and not node.selected_disk:
                 return Unmet(str(fit.errors[0]), "", "its new devices", final_after=_HOTPLUG_SECONDS)
             return None
 

@@ -27,7 +27,7 @@ _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
 """Seconds. Some BMCs download the whole image before they answer the request to insert it."""
 _OPTICAL = frozenset((sushy.VirtualMediaType.CD, sushy.VirtualMediaType.DVD))
-_FIRMWARE_HINT = "update the firmware, or boot the ISO yourself"
+_FIRMWARE_HINT = "update the BMC's firmware, or boot the ISO yourself"
 _MAX_MESSAGE = 400
 _RETRIES, _RETRY_SECONDS = 5, 3.0
 

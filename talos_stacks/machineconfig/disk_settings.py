@@ -37,6 +37,7 @@ _CSI_WWID = f"naa.{b'PVC-ID'.hex()}"
 _SLOT = re.compile(r':0:0:(\d+)"')
 _BY_SERIAL = re.compile(r'disk\.serial == "[^"]+" && !system_disk')
 _KEY_TYPES = ("kms", "nodeID", "static", "tpm")
+_SECURE_BOOT_PCR = 7
 _MIN_EPHEMERAL, _MIN_OTHER = 2 << 30, 100 << 20  # Talos's defaults, in bytes
 
 
@@ -67,6 +68,8 @@ class VolumeSettings:
     """The types of its encryption keys, in alphabetical order. There are none if it is not encrypted."""
     size_limit: str = field(default="", repr=False)
     """``maxSize`` as the config writes it."""
+    is_sealed_to_secure_boot: bool = field(default=False, repr=False)
+    """Whether one of its keys is a TPM key that works only in the Secure Boot state in which it was sealed."""
 
     @property
     def is_on_system_disk(self) -> bool:
@@ -164,7 +167,14 @@ def _volume(name: str, values: Mapping[str, Any], keys: list[Mapping[str, Any]])
         filesystem=get(values, "filesystem", "type") or "",
         key_types=tuple(kind for kind in _KEY_TYPES if any(key and key.get(kind) is not None for key in keys)),
         size_limit=limit,
+        is_sealed_to_secure_boot=any(map(_is_sealed_to_secure_boot, keys)),
     )
+
+
+def _is_sealed_to_secure_boot(key: Mapping[str, Any]) -> bool:
+    """Without options, Talos binds a TPM key to that state (EncryptionKeyTPM.PCRs)."""
+    options = get(key, "tpm", "options")
+    return get(key, "tpm") is not None and (options is None or _SECURE_BOOT_PCR in (options.get("pcrs") or ()))
 
 
 def _install_term(key: str, value: str) -> str:

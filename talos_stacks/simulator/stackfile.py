@@ -248,7 +248,11 @@ class StackFile:
             bare_metal.with_disks_of(node, later.get(node["name"]) or later.get(node["address"], {}))
             for node in self.nodes
         )
-        described = (bare_metal.hardware_for_node(node, platform, talos, self._architecture(node)) for node in nodes)
+        described = (
+            bare_metal.hardware_for_node(node, platform, talos, self._architecture(node))
+            | ({"secure_boot": True} if self._image(node).get("secureBoot") else {})
+            for node in nodes
+        )
         known = {**self._inventory(), **(upcoming._inventory() if upcoming else {})}
         return [
             bare_metal.with_discovered(machine, known[address]) if address in known else machine
@@ -264,8 +268,10 @@ class StackFile:
 
     def _architecture(self, node: Mapping[str, Any]) -> str:
         """Return the architecture of a node's image, or else the stack's, or else ""."""
-        image = mapping(mapping(self.cluster.get("images")).get(str(node.get("image", "default"))))
-        return str(image.get("architecture") or self.cluster.get("architecture") or "")
+        return str(self._image(node).get("architecture") or self.cluster.get("architecture") or "")
+
+    def _image(self, node: Mapping[str, Any]) -> Mapping[str, Any]:
+        return mapping(mapping(self.cluster.get("images")).get(str(node.get("image", "default"))))
 
     def remote_forwards(self) -> dict[tuple[str, int], tuple[list[str], int]]:
         """Return the control planes and the port behind each lab address and port of ``remoteAccess``.

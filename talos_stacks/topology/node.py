@@ -108,6 +108,11 @@ class Node(Model):
         return ()
 
     @property
+    def has_legacy_bios(self) -> bool:
+        """Whether the machine is known to boot without UEFI."""
+        return False
+
+    @property
     def has_tpm(self) -> bool:
         """Whether the node may have a TPM, which can seal a disk encryption key."""
         return False

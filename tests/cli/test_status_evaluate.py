@@ -25,7 +25,7 @@ from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.members import EtcdCluster, NodeView
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.effects import SECURE_BOOT, Inspection
-from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
+from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
 from talos_stacks.topology import load
 from tests.cli.states import with_configs
 from tests.topology.stacks import valid
@@ -180,10 +180,12 @@ def test_node_without_secure_boot_is_a_note_and_blocks_nothing() -> None:
     desired, name = DesiredState(topology, None, {}), topology.nodes[0].name
     reports = {node.name: NodeReport(version=str(topology.versions.talos)) for node in topology.nodes}
     on = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
-    off = replace(on, inspections={name: Inspection({SECURE_BOOT.name: [SECURE_BOOT_OFF]}, {})})
+    off = replace(
+        on, inspections={name: Inspection({SECURE_BOOT.name: [replace(SECURE_BOOT_OFF, hint="mind the TPM")]}, {})}
+    )
     status = Status.of("lab", desired, off)
     note, *other_notes = status.notes
-    assert note.startswith(f"{name}: secureBoot: Talos reports that Secure Boot is off")
+    assert note == f"{name}: secureBoot: Talos reports that Secure Boot is off; mind the TPM"
     assert replace(status, notes=tuple(other_notes)) == Status.of("lab", desired, on)
     assert list(rollout_blockers(desired, off)) == list(rollout_blockers(desired, on))
 

@@ -5,10 +5,12 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.hardware import Hardware, is_drive, is_physical, read_hardware
+from talos_stacks.clients.talos.system import read_security_state
 from talos_stacks.lifecycle.inspection.disk_contents import data_fault
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, erased_disks, format_size
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
 from talos_stacks.lifecycle.inspection.links import carrier_faults, port_faults
+from talos_stacks.lifecycle.inspection.secure_boot import fault_before_sealing, sealed_volumes
 from talos_stacks.machineconfig.disk_settings import install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machinery import Configuration, parse_configuration
@@ -58,7 +60,7 @@ async def check_fit(
     reinstalls: bool = False,
     rejoins: bool = False,
 ) -> Fit:
-    """Dry-run a config, and compare it with the machine's disks and links. Raises TalosError.
+    """Dry-run a config, and compare it with the machine's disks, links and Secure Boot state. Raises TalosError.
 
     Args:
         client: A client of the machine, without credentials in maintenance mode.
@@ -70,6 +72,9 @@ async def check_fit(
         reinstalls: Whether an earlier installation is wiped first.
         rejoins: Whether the node was reset or is being replaced.
     """
+    sealing = await _sealing_faults(client, topology, node, config, applied=applied, rejoins=rejoins)
+    if not applied and not node.selected_disk:  # A new VM has the disks and links that the stack gave it.
+        return Fit(without_waived(topology, node, sealing), await read_hardware(client))
     rejection = await _dry_run(client, config) if dry_run else ""
     hardware = await read_hardware(client)
 
@@ -92,7 +97,21 @@ async def check_fit(
     if rejection and not is_explained:
         hint = "correct the patch, or boot the machine with the Talos version of the stack"
         faults.append(Fault(REJECTED, f"Talos rejects it: {rejection}", hint))
-    return Fit(without_waived(topology, node, faults), hardware)
+    return Fit(without_waived(topology, node, [*faults, *sealing]), hardware)
+
+
+def seals_tpm_key(topology: Topology, node: Node, config: str) -> bool:
+    """Return whether a config has a TPM key that depends on Secure Boot."""
+    return "tpm" in config and bool(sealed_volumes(topology, node, parse_configuration(config, lenient=True)))
+
+
+async def _sealing_faults(
+    client: Client, topology: Topology, node: Node, config: str, *, applied: str, rejoins: bool
+) -> list[Fault]:
+    is_first_key = seals_tpm_key(topology, node, config) and not seals_tpm_key(topology, node, applied)
+    if is_first_key and not (await read_security_state(client)).secure_boot:
+        return [fault_before_sealing(rejoins=rejoins and not applied)]
+    return []
 
 
 def changes_hardware_use(applied: str, config: str) -> bool:

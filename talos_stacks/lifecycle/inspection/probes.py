@@ -13,17 +13,13 @@ from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, sel
 from talos_stacks.lifecycle.inspection.fault import Fault
 from talos_stacks.lifecycle.inspection.growth import find_room
 from talos_stacks.lifecycle.inspection.links import link_faults
+from talos_stacks.lifecycle.inspection.secure_boot import fault_of_installed_node
 from talos_stacks.machineconfig.disk_settings import VolumeSettings, install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Node, Topology
 
-SECURE_BOOT_OFF = Fault(
-    "secureBoot",
-    "Talos reports that Secure Boot is off",
-    "enroll the image's keys and turn it on in the firmware (docs/how-to/bare-metal.md#secure-boot)",
-)
 _VOLUME_HINT = "see docs/reference/errors.md#a-failed-volume"
 _STARTUP_TAINTS = ("not-ready", "uninitialized")
 """How the keys of taints end that a CNI or a cloud controller removes once it runs."""
@@ -127,7 +123,7 @@ async def probe_secure_boot(running: RunningNode) -> AsyncIterator[Fault]:
     """Require Secure Boot if the image is for it. Such an image also boots on firmware that verifies nothing."""
     is_wanted = running.topology.image_of(running.node).secure_boot
     if is_wanted and not (await read_security_state(running.client)).secure_boot:
-        yield SECURE_BOOT_OFF
+        yield fault_of_installed_node(running.topology, running.node, running.config)
 
 
 async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]:

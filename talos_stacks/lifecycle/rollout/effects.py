@@ -11,7 +11,8 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, inspect_node
-from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF, RunningNode
+from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Task, with_moved
 from talos_stacks.lifecycle.node.task_inputs import task_fields

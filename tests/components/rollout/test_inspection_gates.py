@@ -196,6 +196,47 @@ async def test_unattended_installation_without_a_disk_ends_the_wait_and_has_no_e
     assert await update.probe.etcd_exists() is False
 
 
+SECURE = {"images": {"default": {"secureBoot": True}}}
+
+
+def state_key(**key):
+    return document("VolumeConfig", name="STATE", encryption={"provider": "luks2", "keys": [{"slot": 0, **key}]})
+
+
+@pytest.mark.parametrize("is_vm", [False, True])
+async def test_tpm_key_is_not_sealed_on_a_new_machine_while_secure_boot_is_off(lab, monkeypatch, is_vm):
+    await boot(lab, "ac")
+    await boot(lab, "b", secure_boot=True)
+    keys = {"a": [state_key(tpm={})], "b": [state_key(tpm={})], "c": [state_key(tpm={"options": {"pcrs": [0]}})]}
+    update = Update(lab, keys, **SECURE)
+    if is_vm:
+        monkeypatch.setattr(type(update.a), "selected_disk", None)
+    with pytest.raises(pulumi.RunError, match="Secure Boot is off, and a TPM key that is sealed now"):
+        await update.hardware.check(update.a, is_new=True)
+    for node in (update.b, update.c):
+        await update.hardware.check(node, is_new=True)
+    assert lab.events("configuration") == []
+
+
+async def test_node_that_had_a_tpm_key_without_secure_boot_can_rejoin(lab, monkeypatch):
+    await boot(lab, "a")
+    keys = {"a": [state_key(tpm={})]}
+    update = Update(lab, keys, keys, **SECURE)
+    monkeypatch.setattr("pulumi.log.warn", warn := Mock())
+    await update.hardware.check(update.a, is_new=True)
+    assert "leave it off until you have changed to another key" in warn.call_args[0][0]
+
+
+async def test_running_node_gets_no_first_tpm_key_while_secure_boot_is_off(lab):
+    await run(lab, "a")
+    sealed = {"a": [state_key(tpm={})]}
+    update = Update(lab, {"a": [*sealed["a"], VOLUME]}, sealed, **SECURE)
+    await update.hardware.check(update.a, is_new=False)
+    update = Update(lab, sealed, {"a": [state_key(nodeID={})]}, **SECURE)
+    with pytest.raises(pulumi.RunError, match="Secure Boot is off"):
+        await update.hardware.check(update.a, is_new=False)
+
+
 async def test_secure_boot_is_required_of_a_new_node_but_not_of_a_running_or_rejoining_one(lab):
     await run(lab, "a")
     images = {"default": {"secureBoot": True}}

@@ -86,7 +86,7 @@ def test_only_idrac_6_and_7_get_the_standard_override(fake, firmware):
 
 def test_idrac_without_its_own_action_is_rejected_without_a_change(fake):
     bmc = fake("Dell Inc.", "2.30", actions={})
-    with pytest.raises(RedfishError, match="update the firmware"):
+    with pytest.raises(RedfishError, match="update the BMC's firmware"):
         bmc.client.check_can_boot()
     assert bmc.writes == []
 

@@ -14,7 +14,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_addons import NOT_USABLE
 from talos_stacks.health.node_status import NodeReport
-from talos_stacks.lifecycle.inspection.probes import SECURE_BOOT_OFF
+from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.open_records import Work
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.topology import Node, Topology
@@ -143,8 +143,7 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
 def _secure_boot_notes(observed: ClusterObservation) -> Iterator[str]:
     """A node without Secure Boot is healthy, and must not hold up the stacks that follow this one."""
     for name, inspection in observed.inspections.items():
-        if SECURE_BOOT_OFF in inspection.all_faults:
-            yield f"{name}: {SECURE_BOOT_OFF}"
+        yield from (f"{name}: {fault}" for fault in inspection.all_faults if fault == SECURE_BOOT_OFF)
 
 
 def _renewal_notes(observed: ClusterObservation) -> Iterator[str]:

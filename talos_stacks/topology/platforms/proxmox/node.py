@@ -249,6 +249,11 @@ class ProxmoxNode(Node):
         return tuple(f"eth{number}" for number in range(1 + len(self.network_devices)))
 
     @property
+    def has_legacy_bios(self) -> bool:
+        """Whether the stack file chooses SeaBIOS."""
+        return self.bios == "seabios"
+
+    @property
     def has_tpm(self) -> bool:
         """Whether the stack file adds a TPM."""
         return self.tpm

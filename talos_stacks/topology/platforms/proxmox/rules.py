@@ -234,7 +234,7 @@ def check_secure_boot_firmware(topology: Topology) -> Iterator[Finding]:
     """Require UEFI firmware for a Secure Boot image."""
     for index, node in _nodes(topology):
         image = topology.images.get(node.image)
-        if node.bios == "seabios" and image and image.secure_boot:
+        if node.has_legacy_bios and image and image.secure_boot:
             message = f"cannot boot the Secure Boot image {node.image} of {node.name}"
             yield Finding.at(("nodes", index, "bios"), node.bios, message, "use ovmf, or another image")
 
@@ -249,6 +249,12 @@ def check_secure_boot_keys(topology: Topology) -> Iterator[Finding]:
             hint = (
                 f"create them with Talos {enrolls_secure_boot_keys.contract}.0 or later, or enroll the keys in each VM"
             )
+            if any(node.has_tpm for node in topology.nodes if node.image == name):
+                message += ", and a new VM with a TPM key gets no config until they are enrolled"
+                hint += (
+                    " before it gets its config; if a running VM has a TPM key, that key no longer unlocks its disks"
+                    " once Secure Boot is on (docs/how-to/bare-metal.md#secure-boot)"
+                )
             yield Finding.at(("images", name, "secureBoot"), True, message, hint)
 
 
