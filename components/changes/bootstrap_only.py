@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.clients.talos.manifests import declared, display_name, objects_of
+from talos_stacks.clients.talos.manifests import declared, dropped_objects, named_objects
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
 
@@ -17,7 +17,6 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
     if not released:
         return
     objects = [item for items in released.values() for item in items]
-    kept = set(map(display_name, objects))
     kept_secrets = {secret_key(item) for item in objects if item.get("kind") == "Secret"}
     control_planes = [(declared(old.text).manifests, node) for old, node in change.control_planes]
     origins, written = change.state.secret_origins, secret_objects(change.plan.secret_manifests, {})
@@ -37,7 +36,7 @@ def check_handover(change: StackChange) -> Iterator[Finding]:
         deployed = {
             name: text for name, text in manifests.items() if name not in remaining and _comes_from(name, sources)
         }
-        reduced |= {name for name, text in deployed.items() if not kept.issuperset(objects_of(text))}
+        reduced |= {name for name, text in deployed.items() if dropped_objects(named_objects(text), objects)}
         if deployed and node.hold:
             message = f"cannot take {join_names(deployed)} out of the machine config of {node.name}, which is held"
             yield Finding.at(_PATH, NOTHING, message, f"make this change once {node.name} is no longer held")

@@ -6,7 +6,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.clients.talos.manifests import objects_of
+from talos_stacks.clients.talos.manifests import dropped_objects, named_objects
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.manifests.spec import ADDED, REMOVED, UNLISTED, changes, released_control_planes
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key
@@ -121,13 +121,13 @@ def _may_prune(old: Mapping[str, Any], new: Mapping[str, Any], outputs: Mapping[
 
 def _deleted_workloads(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[str]:
     """Yield the workloads that no manifest has anymore. The state does not have the objects of a secret or a URL."""
-    remaining = {name for text in new.values() for name in objects_of(str(text))}
+    remaining = [item for text in new.values() for item in named_objects(str(text))]
     for manifest, change in changes(old, new).items():
-        objects = objects_of(str(old.get(manifest, "")))
+        objects = named_objects(str(old.get(manifest, "")))
         if change == REMOVED and not objects:
             yield f"any workloads of manifest {manifest}"
-        elif change == REMOVED or objects_of(str(new[manifest])):
-            yield from (name for name in objects if name not in remaining and name.partition(" ")[0] in _WORKLOADS)
+        elif change == REMOVED or named_objects(str(new[manifest])):
+            yield from dropped_objects([item for item in objects if item.get("kind") in _WORKLOADS], remaining)
 
 
 def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: str, hidden: str) -> Iterator[str]:
@@ -135,10 +135,10 @@ def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: s
 
     ``hidden`` stands for the objects of a manifest of which the state has only a digest.
     """
-    remaining = {name for text in new.values() for name in objects_of(str(text))}
+    remaining = [item for text in new.values() for item in named_objects(str(text))]
     for manifest, change in changes(old, new).items():
-        objects = objects_of(str(old.get(manifest, "")))
-        dropped = [name for name in objects if name not in remaining]
+        objects = named_objects(str(old.get(manifest, "")))
+        dropped = dropped_objects(objects, remaining)
         if change == REMOVED and not objects:
             dropped = [hidden]
         yield f"manifest {manifest}: {change}{f'; {outcome}: ' if dropped else ''}{', '.join(dropped)}"

@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -21,6 +21,14 @@ _SETTINGS = (
 _KINDS = frozenset(
     (*("KubeCoreDNSConfig", "KubeFlannelCNIConfig", "KubeNetworkConfig", "KubeProxyConfig"), "KubeTalosAPIAccessConfig")
 )
+_CLUSTER_SCOPED = """
+    APIService CSIDriver CSINode CertificateSigningRequest ClusterRole ClusterRoleBinding ClusterTrustBundle
+    CustomResourceDefinition DeviceClass FlowSchema GatewayClass IngressClass MutatingAdmissionPolicy
+    MutatingAdmissionPolicyBinding MutatingWebhookConfiguration Namespace Node PersistentVolume PriorityClass
+    PriorityLevelConfiguration RuntimeClass StorageClass ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding
+    ValidatingWebhookConfiguration VolumeAttachment VolumeAttributesClass VolumeSnapshotClass
+    VolumeSnapshotContent"""
+"""The built-in kinds that are not namespaced."""
 _DEFAULT_PORT = 7445
 _DEFAULT_SERVER = f"https://127.0.0.1:{_DEFAULT_PORT}"
 
@@ -134,8 +142,36 @@ def parse_objects(text: str) -> list[Any] | None:
 
 def objects_of(text: str) -> list[str]:
     """Return ``Kind namespace/name`` for each object of an inline manifest; nothing if the YAML is invalid."""
+    return [display_name(item) for item in named_objects(text)]
+
+
+def named_objects(text: str) -> list[dict[str, Any]]:
+    """Return the objects of an inline manifest that have metadata; nothing if the YAML is invalid."""
     objects = parse_objects(text) or ()
-    return [display_name(item) for item in objects if isinstance(item, dict) and isinstance(item.get("metadata"), dict)]
+    return [item for item in objects if isinstance(item, dict) and isinstance(item.get("metadata"), dict)]
+
+
+def cluster_scoped_kinds(objects: Iterable[Mapping[str, Any]]) -> set[str]:
+    """Return the kinds that are not namespaced: the built-in ones, and those of the CRDs among these objects."""
+    definitions = (item.get("spec") for item in objects if item.get("kind") == "CustomResourceDefinition")
+    custom = (_value_at(spec, "names", "kind") for spec in definitions if _value_at(spec, "scope") == "Cluster")
+    return {*_CLUSTER_SCOPED.split(), *map(str, custom)}
+
+
+def dropped_objects(old: Sequence[Mapping[str, Any]], remaining: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Name the old objects that do not remain.
+
+    The sync ignores the namespace of a cluster-scoped object, and puts any other that has none into ``default``.
+    """
+    cluster_scoped = cluster_scoped_kinds((*old, *remaining))
+
+    def identity(item: Mapping[str, Any]) -> tuple[str, ...]:
+        kind, metadata = str(item.get("kind")), item["metadata"]
+        namespace = "" if kind in cluster_scoped else metadata.get("namespace") or "default"
+        return kind, str(namespace), str(metadata.get("name"))
+
+    kept = set(map(identity, remaining))
+    return [display_name(item) for item in old if identity(item) not in kept]
 
 
 def display_name(manifest: Mapping[str, Any]) -> str:

@@ -1,6 +1,6 @@
 """Reading the declared manifests from v1alpha1 and multi-document machine configs."""
 
-from talos_stacks.clients.talos.manifests import declared, name_of, objects_of
+from talos_stacks.clients.talos.manifests import declared, dropped_objects, name_of, objects_of
 
 OLDER = """
 cluster:
@@ -47,3 +47,13 @@ def test_object_names_are_listed_and_invalid_yaml_has_none() -> None:
     several = "{kind: List, items: [{kind: Secret, metadata: {name: a, namespace: b}}]}"
     assert objects_of(f"{several}\n---\n{{kind: Namespace, metadata: {{name: b}}}}\n") == ["Secret b/a", "Namespace b"]
     assert objects_of("a: [") == objects_of("text") == []
+
+
+def test_namespace_that_the_sync_ignores_drops_no_object() -> None:
+    def named(kind: str, **metadata: str) -> dict:
+        return {"kind": kind, "metadata": {"name": "a", **metadata}}
+
+    definition = named("CustomResourceDefinition") | {"spec": {"scope": "Cluster", "names": {"kind": "Issuer"}}}
+    kinds = ("ClusterRole", "Issuer", "Deployment")
+    old = [*(named(kind, namespace="b") for kind in kinds), named("Service", namespace="default")]
+    assert dropped_objects(old, [definition, *map(named, (*kinds, "Service"))]) == ["Deployment b/a"]

@@ -7,29 +7,16 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.cli.commands.manifests.objects import ManifestObject
+from talos_stacks.clients.talos.manifests import cluster_scoped_kinds
 from talos_stacks.findings import secret_placeholder
 from talos_stacks.machineconfig.placeholder import has_placeholder, substitute_secrets
 from talos_stacks.machinery.yaml.load import MappingNode, compose
 from talos_stacks.topology.manifests import BUILT_IN_NAMESPACES, Chart
 
-_CLUSTER_SCOPED = """
-    APIService CSIDriver CSINode CertificateSigningRequest ClusterRole ClusterRoleBinding ClusterTrustBundle
-    CustomResourceDefinition DeviceClass FlowSchema GatewayClass IngressClass MutatingAdmissionPolicy
-    MutatingAdmissionPolicyBinding MutatingWebhookConfiguration Namespace Node PersistentVolume PriorityClass
-    PriorityLevelConfiguration RuntimeClass StorageClass ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding
-    ValidatingWebhookConfiguration VolumeAttachment VolumeAttributesClass VolumeSnapshotClass
-    VolumeSnapshotContent"""
-"""The built-in kinds that are not namespaced."""
-
 
 def normalize_chart(chart: Chart, rendering: Sequence[ManifestObject]) -> str:
     """Return the text to store: valid YAML, with a quoted `<secret name>` for each secret."""
-    definitions = (
-        document.value["spec"] for document in rendering if document.value["kind"] == "CustomResourceDefinition"
-    )
-    cluster_scoped = {spec["names"]["kind"] for spec in definitions if spec.get("scope") == "Cluster"}.union(
-        _CLUSTER_SCOPED.split()
-    )
+    cluster_scoped = cluster_scoped_kinds(document.value for document in rendering)
     placeholders = {name: secret_placeholder(name) for name in chart.secrets}
     texts = [*_missing_namespace(chart, rendering)]
     texts += (
