@@ -233,6 +233,18 @@ def test_planned_change_is_not_reported_as_a_manual_edit(nodes: FakeNodes) -> No
     assert [item.machines for item in summary.changed] == [("lab-worker-01", "lab-worker-02")] and not summary.edited
 
 
+def test_preview_of_a_new_config_says_that_it_has_not_looked_for_edits(nodes: FakeNodes, monkeypatch) -> None:
+    stack = read("lab", nodes.checkout)
+    summary = summarize(nodes, query_nodes=False)
+    monkeypatch.setattr(changes, "StackState", lambda _: Mock(resources=lambda: StateIndex(())))
+    monkeypatch.setattr(changes, "preview_update", lambda *_: NO_STEPS)
+    monkeypatch.setattr(changes, "summarize", lambda *_, **__: summary)
+    assert changes.preview_stack(stack, refresh=False).notes == ()
+    summary = replace(summary, reapplied=frozenset({"lab-worker-01"}))
+    (note,) = changes.preview_stack(stack, refresh=False).notes
+    assert note.startswith("the nodes were not read")
+
+
 def test_unreachable_node_does_not_count_as_unchanged(nodes: FakeNodes) -> None:
     del nodes.texts["lab-worker-01"]
     summary = summarize(nodes)

@@ -24,6 +24,10 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview
 from talos_stacks.topology import TopologyError, load
 
+_NODES_NOT_READ = (
+    "the nodes were not read, and a new config reverts edits made with talosctl; `up` and `preview --refresh` list them"
+)
+
 
 def preview_stack(stack: StackFile, *, refresh: bool, has_plan: bool = False) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError.
@@ -43,6 +47,8 @@ def preview_stack(stack: StackFile, *, refresh: bool, has_plan: bool = False) ->
         summary = replace(summary, warnings=(lock, *summary.warnings))
     if summary.errors:
         return summary
+    if summary.reapplied and not refresh:
+        summary = replace(summary, notes=(*summary.notes, _NODES_NOT_READ))
     if refresh and _has_missed_something(stack, digest):
         summary = replace(summary, is_incomplete=True)
     return replace(summary, erasures=tuple(find_erasures(digest.steps, state.resources(), digest.report)))
