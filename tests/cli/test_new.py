@@ -232,11 +232,17 @@ def test_existing_stack_is_replaced_only_with_force(run: Run, tmp_path: Path) ->
     )
 
 
-@pytest.mark.parametrize("answer", ["color=red", "network.vip"])
-def test_unknown_key_is_rejected(answer: str, run: Run) -> None:
+@pytest.mark.parametrize(
+    ("answer", "message"),
+    [
+        ("versions.talos=v1.15.0", "versions.talos: unknown key for --set; set other keys in the stack file that"),
+        ("network.vip", "network.vip: expected KEY=VALUE; "),
+    ],
+)
+def test_unknown_key_is_rejected(answer: str, message: str, run: Run) -> None:
     code, _, err = run("new", "mine", "--platform", "proxmox", "--set", answer)
     assert code == 1
-    assert err.startswith(f"error: {answer}: expected KEY=VALUE; valid keys: apiServer.loadBalancers, controlplanes,")
+    assert err.startswith(f"error: {message}") and "valid keys: apiServer.loadBalancers, controlplanes," in err
 
 
 def test_non_empty_folder_is_rejected(run: Run, tmp_path: Path) -> None:

@@ -26,7 +26,7 @@ from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.write_files import write_stack_files
-from talos_stacks.findings import join_names
+from talos_stacks.findings import did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import is_project
 from talos_stacks.pulumi_cli.wrapping import wrap
@@ -154,8 +154,13 @@ def _command_line_answers(options: argparse.Namespace) -> dict[str, str]:
     answers: dict[str, str] = {}
     for assignment in assignments:
         key, separator, value = assignment.partition("=")
-        if not separator or key not in keys:
+        if not separator:
             raise CliError(f"{assignment}: expected KEY=VALUE; valid keys: {', '.join(sorted(keys))}")
+        if key not in keys:
+            raise CliError(
+                f"{key}: unknown key for --set{did_you_mean(key, keys)}; set other keys in the stack file that `new`"
+                f" writes; valid keys: {', '.join(sorted(keys))}"
+            )
         if answers.get(key, value) != value:
             raise CliError(f"{key} is set to both {answers[key]} and {value}; set it once")
         answers[key] = value
