@@ -390,14 +390,19 @@ OPTIONAL_KINDS = frozenset(
 """The documents that are not tied to contract v1.14: a patch can choose between them and their fields."""
 
 AUTHENTICATION = "configuration in a KubeAuthenticationConfig"
+SIGNING_ALGORITHMS = "oidc-signing-algs"
+"""The flag that has no setting, because an API server with an authentication config accepts every algorithm."""
 MOVED_FLAGS = {
     "apiServer": {
         "anonymous-auth": AUTHENTICATION,
         "authentication-config": AUTHENTICATION,
+        "oidc-ca-file": AUTHENTICATION,
+        "oidc-required-claim": AUTHENTICATION,
+        SIGNING_ALGORITHMS: "a config that accepts all algorithms; remove it, and raise again before the next `up`",
         "oidc-": "apiServer.oidc in the stack file",
         "authorization-": "a KubeAuthorizerConfig",
     },
     "controllerManager": {"node-cidr-mask-size": "nodeCIDRMaskSizeIPv4 or nodeCIDRMaskSizeIPv6 in a KubeNetworkConfig"},
     "proxy": {"": "config in a KubeProxyConfig: kube-proxy ignores most flags once it has a config file"},
 }
-"""What replaces the entries of ``extraArgs`` that have a setting of their own, by component and prefix."""
+"""What replaces the ``extraArgs`` that have a setting of their own, by component and first matching prefix."""

@@ -35,6 +35,7 @@ pytestmark = pytest.mark.slow
 TESTED_ELSEWHERE = {
     "firewall-node-ports",
     "floating-endpoint",
+    *("disk-name", "disk-twice", "etcd-second-network", "grub-only-arguments", "unusable-address"),
     "unlike-peers",
     "second-cni",
     "longhorn-extensions",

@@ -23,6 +23,7 @@ from talos_stacks.machineconfig.checks import (
     containerd,
     contract_format,
     custom_links,
+    disk_names,
     disks,
     encryption,
     extensions,
@@ -167,6 +168,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
 WARNING_CHECKS: tuple[Check[NodePatches], ...] = (
     Check("secret-in-clear", secrets.check_plaintext_secrets, per_patch=True),
     Check("overwritten", managed_fields.check_overwritten_fields),
+    Check("grub-only-arguments", machine.check_grub_only_arguments),
     Check("empty-search-domains", search_domains.check_empty_search_domains),
 )
 """Checks of rendered patches that only warn."""
@@ -186,6 +188,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("certificate-name", final.check_san_format, warning=True, ignores_placeholders=True),
     Check("kubelet-subnets", final.check_kubelet_subnets),
     Check("etcd-subnets", final.check_etcd_subnets),
+    Check("etcd-second-network", final.check_etcd_second_network, warning=True, ignores_placeholders=True),
     Check("floating-endpoint", final.check_floating_endpoint, warning=True),
     Check("message-size", final.check_message_size),
     Check("tpm-key", encryption.check_tpm_keys),
@@ -196,6 +199,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("kubeadm-snapshot", takeover.check_etcd_backup),
     Check("whole-disk", disks.check_disk_selectors, ignores_placeholders=True),
     Check("whole-disk-guess", disks.check_ambiguous_selectors, warning=True),
+    Check("disk-name", disk_names.check_disk_names, warning=True, ignores_placeholders=True),
     Check("too-large", disks.check_system_disk_capacity, ignores_placeholders=True),
     Check("no-room", disks.check_ephemeral_limit, warning=True),
     Check("mount", mounts.check_mounts, warning=True, ignores_placeholders=True),
@@ -214,6 +218,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
         warning=True,
         ignores_placeholders=True,
     ),
+    Check("unusable-address", addresses.check_unusable_addresses, warning=True, ignores_placeholders=True),
     Check("unreached-gateway", addresses.check_route_gateways, ignores_placeholders=True),
     Check("node-mask", pods.check_node_cidr_mask, ignores_placeholders=True),
     Check("pods-without-addresses", pods.check_max_pods, warning=True, ignores_placeholders=True),
@@ -271,6 +276,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
+    Check("disk-twice", disk_names.check_shared_disks, warning=True),
     Check(peers.UNLIKE_PEERS, peers.check_setup_of_peers, warning=True),
     Check(cilium.PORTS, cilium.check_ports, warning=True),
     Check(cilium.POD_NETWORK, cilium.check_pod_network, warning=True),

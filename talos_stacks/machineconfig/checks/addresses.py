@@ -11,6 +11,7 @@ from talos_stacks.machineconfig.checks.interfaces import parse_interface
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.topology.rules.network import is_reserved_in
 
 _DEVICES = ("machine", "network", "interfaces", "*")
 _LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
@@ -148,6 +149,55 @@ def check_route_gateways(final: FinalConfig) -> Iterator[Finding]:
                 hint = "use a gateway that the link can reach, or give the link an address in the gateway's network"
                 gateway_path = (*link.path, *path, "gateway")
                 yield final.finding(message, hint, title=link.title, path=gateway_path, value=str(router.ip))
+
+
+def check_unusable_addresses(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about a link address, gateway or server in a patch that the same key of the stack file would reject.
+
+    These are the network and broadcast address, a link's own address as its gateway, a loopback address as a server,
+    and only IPv4 servers for a node without IPv4.
+    """
+    for title, path, address, problem in (*_unusable_on_links(final), *_unusable_servers(final)):
+        yield final.finding(f"{address} {problem}", "use another address", title=title, path=path, value=str(address))
+
+
+def _unusable_on_links(final: FinalConfig) -> Iterator[tuple[str, Path, object, str]]:
+    for link in _links(final):
+        networks = [address.network for _, address in link.addresses]
+        for path, address in link.addresses:
+            # WireGuard has no broadcasts, and IPv6 hosts often have the first address of their network.
+            if address.version == 4 and not link.is_tunnel and (problem := _reserved_in(networks, address)):
+                yield link.title, path, address, problem
+        for path, text in all_at(link.values, "routes", "*", "gateway"):
+            if not (gateway := parse_interface(text)):
+                continue
+            is_own = any(gateway.ip == address.ip for _, address in link.addresses)
+            if problem := "is the link's own address" if is_own else _reserved_in(networks, gateway):
+                yield link.title, (*link.path, *path), gateway.ip, problem
+
+
+def _unusable_servers(final: FinalConfig) -> Iterator[tuple[str, Path, object, str]]:
+    networks = final.topology.network.nodes
+    addresses = (*final.node.every_address, *(address for link in _links(final) for _, address in link.addresses))
+    lacks_ipv4 = all(address.version == 6 for address in addresses)
+    for server_path in _SERVER_PATHS:
+        servers = [(title, path, parse_interface(text)) for title, path, text in final.all_at(*server_path)]
+        are_all_ipv4 = all(server and server.version == 4 for _, _, server in servers)
+        for title, path, server in servers:
+            if server is None:
+                continue
+            if server.ip.is_loopback and not any(network.is_loopback for network in networks):
+                yield title, path, server.ip, "is a loopback address"
+            elif lacks_ipv4 and are_all_ipv4:
+                yield title, path, server.ip, "is IPv4, but the node has only IPv6 addresses"
+            elif problem := _reserved_in(networks, server):
+                yield title, path, server.ip, problem
+
+
+def _reserved_in(networks: Sequence[IPv4Network | IPv6Network], address: _Interface) -> str:
+    """Say that an address is reserved in one of the networks, or return an empty string."""
+    network = next((network for network in networks if is_reserved_in(network, address.ip)), None)
+    return f"is the network or broadcast address of {network}" if network else ""
 
 
 def _has_secret_address(final: FinalConfig, link: _Link) -> bool:

@@ -3,7 +3,8 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from talos_stacks.findings import Finding, Path, did_you_mean, show
+from talos_stacks.findings import Finding, Path, did_you_mean, join_names, show
+from talos_stacks.machineconfig.checks.moved_fields import flag_advice
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.arguments import managed_arguments
@@ -22,6 +23,7 @@ _COMPONENT_PATHS = {
     ("cluster", "etcd"): "etcd",
     **{("cluster", section): name for section, name in COMPONENTS.items()},
 }
+_API_SERVER = "KubeAPIServerConfig"
 _AUTHORIZATION = "authorization-mode"
 _REQUIRED_AUTHORIZERS = {"Node": "the kubelets", "RBAC": "the controller manager, the scheduler and all pods"}
 _ETCD = ("cluster", "etcd", "extraArgs")
@@ -49,7 +51,7 @@ def check_reserved_arguments(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_argument_syntax(final: FinalConfig) -> Iterator[Finding]:
-    """Reject extraArgs with leading dashes, and OIDC arguments that lack the issuer or the client ID."""
+    """Reject extraArgs with leading dashes, and OIDC arguments that are incomplete or that the contract forbids."""
     for path, component in _COMPONENT_PATHS.items():
         arguments = final.find(*path, "extraArgs") or {}
         for argument in arguments:
@@ -58,6 +60,10 @@ def check_argument_syntax(final: FinalConfig) -> Iterator[Finding]:
                 hint = f"use {argument.lstrip('-')}"
                 yield final.finding(message, hint, path=(*path, "extraArgs", argument))
         oidc = [argument for argument in arguments if argument.startswith("oidc-")]
+        if oidc and path[-1] == "apiServer" and final.configuration.of_kind(_API_SERVER):
+            message = f"{component} will not start: it has an authentication config, and also {join_names(oidc)}"
+            yield final.finding(message, flag_advice(path[-1], _API_SERVER, oidc), path=(*path, "extraArgs", oidc[0]))
+            continue
         for required in ("oidc-issuer-url", "oidc-client-id") if oidc else ():
             if not arguments.get(required):
                 message = f"{component} will not start: {oidc[0]} requires {required}"
@@ -78,7 +84,7 @@ def check_authorization_mode(final: FinalConfig) -> Iterator[Finding]:
 
 def _missing_authorizers(final: FinalConfig) -> Iterator[Finding]:
     """Report the authorizers that Talos adds only if the API server has no document (InjectDefaultAuthorizers)."""
-    if not (final.node.is_controlplane and final.configuration.of_kind("KubeAPIServerConfig")):
+    if not (final.node.is_controlplane and final.configuration.of_kind(_API_SERVER)):
         return
     types = {kind for _, _, kind in final.all_at("type", kinds=("KubeAuthorizerConfig",))}
     for kind, clients in _REQUIRED_AUTHORIZERS.items():

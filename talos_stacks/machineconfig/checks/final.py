@@ -128,6 +128,22 @@ def check_etcd_subnets(final: FinalConfig) -> Iterator[Finding]:
             yield from _subnet_findings(final, _LISTEN, "etcd", final.node.address)
 
 
+def check_etcd_second_network(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when a patch adds another network to etcd's advertised subnets, because etcd also stays on the first."""
+    address = final.node.address
+    subnets = [str(subnet) for subnet in final.find(*_ADVERTISED) or ()]
+    if not final.node.is_controlplane or not matches_subnets(address, subnets):  # etcd-subnets rejects that
+        return
+    for index, subnet in enumerate(subnets):
+        network = None if subnet.startswith("!") else _network_of(subnet)
+        if network is None or network.version != address.version:
+            continue
+        if not any(network.overlaps(own) for own in final.topology.network.nodes):
+            message = f"etcd does not move to {subnet}: a patch appends to this list, so etcd also stays on {address}"
+            hint = "remove it, because etcd must use the node's address from the stack file, or waive this to use both"
+            yield final.finding(message, hint, path=(*_ADVERTISED, index), value=subnet)
+
+
 def check_floating_endpoint(final: FinalConfig) -> Iterator[Finding]:
     """Warn when the kubelet or etcd may pick the endpoint's address, and the stack file does not say what holds it."""
     address = final.topology.unexplained_endpoint if final.node.is_controlplane else None

@@ -105,13 +105,37 @@ def check_kernel_arguments(node_patches: NodePatches) -> Iterator[Finding]:
     The arguments are allowed if GRUB builds the command line instead (grubUseUKICmdline: false).
     """
     contract = node_patches.topology.versions.contract
-    if [entry.text for _, entry in node_patches.fields(*USE_UKI_CMDLINE)][-1:] == ["false"]:
+    if _allows_kernel_arguments(node_patches):
         return
     for part, entry in node_patches.fields(*KERNEL_ARGUMENTS):
-        if uses_uki_cmdline(contract) and entry.items and not part.patch.is_built_in:
+        if entry.items and not part.patch.is_built_in:
             message = f"{format_path(KERNEL_ARGUMENTS)} is not allowed from contract v1.12 on (using {contract})"
             hint = f"move the arguments to images.{node_patches.node.image}.extraKernelArgs in the stack file"
             yield node_patches.finding(part, entry, message, hint)
+
+
+def check_grub_only_arguments(node_patches: NodePatches) -> Iterator[Finding]:
+    """Warn about machine.install.extraKernelArgs that the image lacks, because systemd-boot ignores that field.
+
+    Talos installs systemd-boot on UEFI firmware, and GRUB only for a legacy BIOS (NewAuto in its package bootloader).
+    """
+    node = node_patches.node
+    image = node_patches.topology.image_of(node)
+    boots_with_grub = image.customization.bootloader == "grub" or node.has_legacy_bios
+    if boots_with_grub or not _allows_kernel_arguments(node_patches):
+        return
+    for part, entry in node_patches.fields(*KERNEL_ARGUMENTS):
+        if any(item.text not in image.extra_kernel_args for item in entry.retained_items):
+            message = f"{format_path(KERNEL_ARGUMENTS)} has no effect if the node boots with systemd-boot, as UEFI does"
+            hint = (
+                f"move the arguments to images.{node.image}.extraKernelArgs in the stack file, which upgrades the node"
+            )
+            yield node_patches.finding(part, entry, message, hint)
+
+
+def _allows_kernel_arguments(node_patches: NodePatches) -> bool:
+    is_turned_off = [entry.text for _, entry in node_patches.fields(*USE_UKI_CMDLINE)][-1:] == ["false"]
+    return is_turned_off or not uses_uki_cmdline(node_patches.topology.versions.contract)
 
 
 def check_worker_labels(node_patches: NodePatches) -> Iterator[Finding]:

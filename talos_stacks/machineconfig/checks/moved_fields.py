@@ -1,6 +1,6 @@
 """What to write instead of each v1alpha1 field that contract v1.14 does not allow, and the other way round."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 
 from talos_stacks.findings import Path, format_path, join_names
@@ -10,7 +10,14 @@ from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, v1alpha1_field_of
-from talos_stacks.machinery.moved_fields import AUTHENTICATION, MOVED_FIELDS, MOVED_FLAGS, OPTIONAL_KINDS, MovedField
+from talos_stacks.machinery.moved_fields import (
+    AUTHENTICATION,
+    MOVED_FIELDS,
+    MOVED_FLAGS,
+    OPTIONAL_KINDS,
+    SIGNING_ALGORITHMS,
+    MovedField,
+)
 
 Advice = str | Callable[[Entry], str]
 """A hint, or a function that derives it from the field's value."""
@@ -38,16 +45,23 @@ def _cni(name: Entry) -> str:
 
 def _arguments(row: MovedField, arguments: Entry) -> str:
     """Return the hint for the extraArgs of a component, some of which may have a key of their own."""
-    exceptions = dict(MOVED_FLAGS[row.path[1]])
-    if any(arguments.get(flag) for flag, text in exceptions.items() if text == AUTHENTICATION):
+    return flag_advice(row.path[1], row.kind, [str(argument.path[-1]) for argument in arguments.keys])
+
+
+def flag_advice(component: str, kind: str, flags: Sequence[str]) -> str:
+    """Say where the flags of a component belong if it is configured by a document of this kind."""
+    exceptions = dict(MOVED_FLAGS[component])
+    if any(flag in flags for flag, text in exceptions.items() if text == AUTHENTICATION):
         exceptions["oidc-"] = AUTHENTICATION  # a patch replaces all of it, including the issuer from the stack file
     replaced: dict[str, list[str]] = {}
-    for name in (str(argument.path[-1]) for argument in arguments.keys):
+    for name in (flag for flag in flags if flag != SIGNING_ALGORITHMS):
         replacement = next((text for prefix, text in exceptions.items() if name.startswith(prefix)), "")
         replaced.setdefault(replacement, []).append(name)
     hints = [f"use {text} for {join_names(names)}" for text, names in replaced.items() if text]
+    if SIGNING_ALGORITHMS in flags:
+        hints.append(f"remove {SIGNING_ALGORITHMS}, because the authentication config accepts all algorithms")
     if "" in replaced or not hints:
-        hints.append(f"use extraArgs in a {row.kind}{' for the rest' if hints else ''}")
+        hints.append(f"use extraArgs in a {kind}{' for the rest' if hints else ''}")
     return "; ".join(hints)
 
 

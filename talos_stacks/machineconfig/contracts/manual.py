@@ -80,6 +80,7 @@ def _lossy_fields(values: Mapping[str, Any], *, has_proxy: bool) -> Iterator[Man
             for prefix, replacement in MOVED_FLAGS[component].items():
                 if str(path[-1]).startswith(prefix) and path[-1] != PATCH:
                     yield ManualStep(path, replacement)
+                    break
     if get(values, *WIPE) is True:  # a patch that sets it also resets the selector
         yield ManualStep(WIPE, _REPLACEMENTS[WIPE])
     for steps in (("deviceSelector",), ("bond", "deviceSelectors", "*")):

@@ -1,7 +1,7 @@
 """Validation rules for addresses and networks: which must contain which, and which must not overlap."""
 
 from collections.abc import Iterator
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from itertools import combinations
 
 from talos_stacks.findings import NOTHING, Finding, Path
@@ -176,6 +176,11 @@ def node_addresses(topology: Topology) -> Iterator[tuple[Path, IPv4Address | IPv
         yield from ((_address_path(index), address, node) for address in node.addresses)
 
 
+def is_reserved_in(subnet: IPv4Network | IPv6Network, address: object) -> bool:
+    """Return whether an address is the network or broadcast address of a subnet that has both."""
+    return subnet.num_addresses > 2 and address in (subnet.network_address, subnet.broadcast_address)
+
+
 def check_host_addresses(topology: Topology) -> Iterator[Finding]:
     """Reject the network or broadcast address for a node, VIP, gateway, server, load balancer or endpoint."""
     endpoint = topology.endpoint_given
@@ -186,11 +191,7 @@ def check_host_addresses(topology: Topology) -> Iterator[Finding]:
     ]
     for loc, address, owner in addresses:
         subnet = topology.subnet_of(address) if address else None
-        if (
-            subnet is not None
-            and subnet.num_addresses > 2
-            and address in (subnet.network_address, subnet.broadcast_address)
-        ):
+        if subnet is not None and is_reserved_in(subnet, address):
             message = f"{owner}is the network or broadcast address of {subnet}"
             yield Finding.at(loc, address, message, "use a host address")
 
