@@ -3,10 +3,12 @@
 import re
 import shlex
 import shutil
+from contextlib import contextmanager
 
 import pytest
 
 from tests.docs.pages import blocks
+from tests.documents import document
 from tests.e2e.support.clone import Clone
 from tests.e2e.support.rehearsal import UP, Rehearsal, first_json
 from tests.e2e.support.small import small_cluster
@@ -45,6 +47,22 @@ def destroy(clone):
     clone.pulumi("state", "unprotect", "--all", "--yes")
     clone.pulumi("destroy", "--yes")
     assert not first_json(clone.pulumi("stack", "export"))["deployment"].get("resources")
+
+
+@contextmanager
+def broken_kubelet(clone, node):
+    """Give a node of prod a flag with which its kubelet does not start, and waive the check that knows this one."""
+    stack_file, patch = clone.folder / "Pulumi.prod.yaml", clone.folder / f"patches/node/{node}/90-kubelet.yaml"
+    original = stack_file.read_text()
+    patch.parent.mkdir()
+    patch.write_text(document("KubeletConfig", extraArgs={"no-such-flag": "x"}))
+    waiver = "    waivers: [{ check: unknown-argument, reason: a broken kubelet }]\n"
+    stack_file.write_text(original.replace("    nodes:\n", f"{waiver}    nodes:\n"))
+    try:
+        yield
+    finally:
+        stack_file.write_text(original)
+        shutil.rmtree(patch.parent)
 
 
 def readme_tree():
@@ -91,13 +109,19 @@ def test_small_stack_is_created_changed_and_destroyed(clone, tmp_path):
         assert lab.machines() == {}
 
 
-def test_prod_is_previewed_deployed_and_destroyed(clone, tmp_path):
+def test_prod_is_deployed_broken_reverted_and_destroyed(clone, tmp_path):
     lab = Rehearsal(tmp_path, "prod")
     with clone.on_machines_of(lab):
         clone.pulumi("stack", "init", "prod")
         deploy(clone, lab)
         state = clone.pulumi("stack", "export")
         assert [path for path in readme_tree() if not re.search(path, state)] == []
+
+        with broken_kubelet(clone, "worker-10"):
+            assert "kubelet to be healthy" in clone.pulumi(*UP, fails=True)
+            assert "worker-10 has not passed its health gate" in clone.pulumi(*UP, fails=True)
+        assert "not verified" not in clone.pulumi(*UP)
+
         destroy(clone)
         assert set(lab.machines_with("erased")) == {node["name"] for node in lab.topology["nodes"]}
 
