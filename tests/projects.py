@@ -7,6 +7,7 @@ from zipfile import ZipFile
 
 import yaml
 
+from talos_stacks.cli.project.environment import installation_of
 from tests.compatibility.releases import FORMAT_2
 
 _ARCHIVES = Path(__file__).parent / "compatibility/releases"
@@ -31,7 +32,10 @@ def write_files(folder: Path, files: dict[str, bytes]) -> Path:
 
 
 def read_files(folder: Path) -> dict[str, bytes]:
-    return {path.relative_to(folder).as_posix(): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    """Return the files of a folder, without an environment that only reads the installation."""
+    skipped = folder / ".venv" if installation_of(folder / ".venv") else None
+    files = (path for path in folder.rglob("*") if path.is_file() and skipped not in path.parents)
+    return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}
 
 
 def copied_checkout(folder: Path, release: str, stack: str = "homelab") -> Path:

@@ -103,7 +103,7 @@ def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
         os.environ.update(engine.environment)
         resources = _read_state(engine.stack, provider_id)
         if not ignores_protection:
-            _require_unprotected(engine.stack, resources, skips_protected=skips_protected)
+            _require_unprotected(resources, skips_protected=skips_protected)
         return _check_cluster(engine, resources)
     except (PortForwardError, FindingsError) as error:
         raise OperationError(f"nothing was destroyed: {error}") from None
@@ -125,7 +125,7 @@ def _read_state(stack: PulumiStack, provider_id: str) -> StateIndex:
     return resources
 
 
-def _require_unprotected(stack: PulumiStack, resources: StateIndex, *, skips_protected: bool) -> None:
+def _require_unprotected(resources: StateIndex, *, skips_protected: bool) -> None:
     """Without its preview, Pulumi notices a protected resource only after it has deleted those that depend on it."""
     protected = [item for item in resources if item.is_protected and not item.is_superseded]
     if skips_protected:
@@ -135,7 +135,7 @@ def _require_unprotected(stack: PulumiStack, resources: StateIndex, *, skips_pro
         names = join_names([f"{item.kind} {item.name}" for item in protected], limit=5)
         raise PulumiError(
             f"nothing was destroyed, because these resources are protected: {names}. To erase all nodes and everything"
-            f" else in the stack, run `talos-stacks pulumi state unprotect --all --stack {stack.name}` first"
+            " else in the stack, add --ignore-protect to the command, or set PULUMI_OPTION_IGNORE_PROTECT=true for it"
         )
 
 

@@ -70,10 +70,18 @@ def is_project(folder: Path) -> bool:
         text = project_file.read_text(encoding="utf-8-sig", errors="replace")
     except OSError:
         return False
-    # A program that uses the library has any name, but it declares the provider plugin.
-    is_ours = re.search(rf"^name: *[\"']?{PROJECT}(?![\w.-])|\btalos-lifecycle\b", text, re.M)
+    # A program that uses the library has any name, but it declares the provider plugin or has it on PATH.
+    is_ours = bool(re.search(rf"^name: *[\"']?{PROJECT}(?![\w.-])|\btalos-lifecycle\b", text, re.M))
+    is_ours = is_ours or any(map(_describes_cluster, folder.glob("Pulumi.*.yaml")))
     # With `main`, the file only points to a project elsewhere, as the lab's copy does.
-    return bool(is_ours) and not re.search("^main:", text, re.M)
+    return is_ours and not re.search("^main:", text, re.M)
+
+
+def _describes_cluster(stack_file: Path) -> bool:
+    try:
+        return f"{PROJECT}:cluster".encode() in stack_file.read_bytes()
+    except OSError:
+        return False
 
 
 def no_stack_file_message(folder: Path) -> str:

@@ -2,9 +2,9 @@
 
 Pulumi starts it with its own address as the last argument and reads a port from its first line of output. It is as
 strict as the real host (sdk/python/cmd/pulumi-language-python/main.go and sdk/python/toolchain/pip.go): the program
-runs in a process of its own, with the interpreter of the project's virtual environment, which must have pip.
-Only ``pulumi install`` creates that environment and lists the provider plugins, where the real host does so for a
-preview too. It generates no code and runs no plugins.
+runs in a process of its own, with the interpreter of the project's virtual environment, which must have pip
+unless the toolchain is another one. Only ``pulumi install`` creates that environment and lists the provider plugins,
+where the real host does so for a preview too. It generates no code and runs no plugins.
 
 This file imports nothing from the project, because Pulumi may start it in any directory and with any PATH.
 """
@@ -61,13 +61,15 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         That command takes half a second, so it runs only if pip is not in its usual place.
         """
         venv = virtualenv(request.info, context)
-        if venv and not any(venv.glob("lib/python*/site-packages/pip/__main__.py")):
+        folders = package_folders(venv or Path(sys.prefix))
+        uses_pip = "toolchain" not in request.info.options or request.info.options["toolchain"] == "pip"
+        if venv and uses_pip and not any((folder / "pip/__main__.py").exists() for folder in folders):
             command = [str(venv / "bin/python"), "-m", "pip", "list", "--format", "json"]
             if code := subprocess.run(command, capture_output=True, check=False).returncode:
                 problem = f"calling `{' '.join(command)}`: exit status {code}"
                 context.abort(grpc.StatusCode.UNKNOWN, f"{problem}; install pip: `{command[0]} -m ensurepip`")
         is_installing = "install" in psutil.Process(os.getppid()).cmdline()
-        plugins = required_plugins(venv or Path(sys.prefix)) if is_installing else []
+        plugins = required_plugins(*folders) if is_installing else []
         return language_pb2.GetRequiredPackagesResponse(packages=plugins)
 
     def Run(self, request: Any, context: Any) -> Any:  # noqa: N802
@@ -160,10 +162,20 @@ def installation_steps(info: Any) -> Iterator[tuple[str, list[str]]]:
         yield "installing the requirements", [*install, "-r", "requirements.txt"]
 
 
-def required_plugins(venv: Path) -> list[Any]:
-    """Return the provider plugins that the packages of a virtual environment declare."""
+def package_folders(venv: Path) -> list[Path]:
+    """Return an environment's site-packages, and those of the installation that a project's environment reads."""
+    folders = sorted(venv.glob("lib/python*/site-packages"))
+    for file in venv.glob("lib/python*/site-packages/talos-stacks-installation.pth"):
+        installation = json.loads(file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("#"))
+        folders += sorted(Path(installation).glob("lib/python*/site-packages"))
+    return folders
+
+
+def required_plugins(*folders: Path) -> list[Any]:
+    """Return the provider plugins that the packages in these folders declare. The first copy of a package counts."""
+    files = {file.parent.name: file for folder in reversed(folders) for file in folder.glob("*/pulumi-plugin.json")}
     plugins = []
-    for file in sorted(venv.glob("lib/python*/site-packages/*/pulumi-plugin.json")):
+    for _, file in sorted(files.items()):
         declared = json.loads(file.read_bytes())
         if declared.get("resource") and declared.get("name"):
             fields = {key: declared.get(key) for key in ("name", "version", "server")}

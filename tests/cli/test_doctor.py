@@ -50,6 +50,7 @@ def diagnose(run: Run, *arguments: str) -> dict[str, Any]:
 
 def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
     (checkout / "Pulumi.other.yaml").touch()
+    (checkout / "talos-stacks.json").write_text('{"version": "0.0.1"}')
     results = diagnose(run)
     assert (results["stack file"]["state"], results["stack file"]["hint"]) == (
         "notice",
@@ -137,7 +138,24 @@ def test_version_other_than_the_pinned_one_is_reported(source: str, tmp_path: Pa
     assert result.state == "bad" and "requirements.txt pins 99.0" in result.message
 
 
+@pytest.mark.parametrize("lock", [None, "{}"])
+@pytest.mark.parametrize(("options", "state"), [("{toolchain: poetry}", "good"), ("{virtualenv: env}", "bad")])
+def test_program_of_the_users_own_gets_no_advice_to_update(lock, options, state, tmp_path):
+    (tmp_path / "Pulumi.yaml").write_text(f"runtime: {{name: python, options: {options}}}")
+    if lock:
+        (tmp_path / "talos-stacks.json").write_text(lock)
+    (result,) = check_virtualenv(CheckTarget(tmp_path, None, None))
+    assert result.state == state and "update" not in result.hint
+
+
+def test_environment_of_uv_needs_no_pip(tmp_path):
+    (tmp_path / "Pulumi.yaml").write_text("runtime: {name: python, options: {toolchain: uv, virtualenv: .venv}}")
+    venv.create(tmp_path / ".venv", symlinks=True)
+    assert [result.state for result in check_virtualenv(CheckTarget(tmp_path, None, None))] == ["good"]
+
+
 def test_virtualenv_without_pip_is_reported(tmp_path):
+    (tmp_path / "Pulumi.yaml").write_text("runtime: {name: python, options: {virtualenv: .venv}}")
     venv.create(tmp_path / ".venv", symlinks=True)
     pip, _ = check_virtualenv(CheckTarget(tmp_path, None, None))
     assert (pip.name, pip.state) == ("pip", "bad") and "-m ensurepip" in pip.hint

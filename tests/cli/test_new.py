@@ -325,7 +325,7 @@ def test_fresh_clone_gets_the_environment_only_of_the_release_that_it_pins(
 ) -> None:
     assert run("new", "mine", *arguments("bare-metal"))[0] == 0
     project = tmp_path / "mine"
-    (project / ".venv").unlink()
+    shutil.rmtree(project / ".venv")
     if is_dangling:
         (project / ".venv").symlink_to(tmp_path / "uninstalled")
     if not is_pinned:

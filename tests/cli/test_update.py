@@ -17,6 +17,7 @@ from talos_stacks.cli.commands.update.changes import commit, staged
 from talos_stacks.cli.commands.update.managed_files import plan_managed_files
 from talos_stacks.cli.commands.update.plan import plan_update
 from talos_stacks.cli.commands.update.requirements import merge_requirements
+from talos_stacks.cli.project.environment import reads_running_installation
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.project.lock import ProjectLock, digest
@@ -78,7 +79,7 @@ def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run
     del updated[GUARD], updated["Pulumi.homelab.yaml"]
     new = read_files(tmp_path / "new")
     assert updated.items() <= new.items() and new.keys() - updated.keys() <= {"docs/stack.schema.json"}
-    assert (project / ".venv").resolve() == Path(sys.prefix).resolve()
+    assert reads_running_installation(project / ".venv")
     assert update() == (0, f"{project} is up to date with talos-stacks {VERSION}\n", "")
 
 
@@ -264,11 +265,13 @@ def test_edit_during_confirmation_is_not_overwritten(
     assert code == 1 and f"{TIME} changed during the update" in err and (project / TIME).exists()
 
 
-def test_linked_venv_is_relinked_without_touching_its_target(project: Path, update: Update, tmp_path: Path) -> None:
-    shared = write_files(tmp_path / "shared", {"pyvenv.cfg": b""})
+@pytest.mark.parametrize("is_running", [True, False])
+def test_linked_venv_is_converted_without_touching_its_target(project, update, tmp_path, is_running):
+    shared = Path(sys.prefix) if is_running else write_files(tmp_path / "shared", {"pyvenv.cfg": b""})
     (project / ".venv").symlink_to(shared)
     assert update("--yes")[0] == 0
-    assert (project / ".venv").resolve() == Path(sys.prefix).resolve() and (shared / "pyvenv.cfg").exists()
+    assert not (project / ".venv").is_symlink() and reads_running_installation(project / ".venv")
+    assert (shared / "pyvenv.cfg").exists()
 
 
 @pytest.mark.parametrize("pip_fails", [False, True])

@@ -15,5 +15,5 @@ def snippet(phrase):
 
 def write_program(folder):
     """Write the guide's first program, beside a fake of the SDK that it imports."""
-    (folder / "__main__.py").write_text(snippet("ClusterArgs.from_config()"))
+    (folder / "__main__.py").write_text(snippet("kubernetes.core.v1.Namespace"))
     shutil.copy(ROOT / "tests/components/fake_kubernetes.py", folder / "pulumi_kubernetes.py")

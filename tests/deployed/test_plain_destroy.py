@@ -107,7 +107,7 @@ def test_partial_destroy_is_rejected(check, words):
     ],
 )
 def test_one_protected_resource_keeps_the_whole_cluster(check, words):
-    with pytest.raises(OperationError, match=r"are protected: Secrets machine-secrets\..* --all --stack acme/lab"):
+    with pytest.raises(OperationError, match=r"are protected: Secrets machine-secrets\..* add --ignore-protect"):
         check(words, SECRETS)
 
 

@@ -28,7 +28,7 @@ ALLOWED = {
     "docs/how-to/install.md": {"make setup"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
-    "talos_stacks/cli/commands/new/project/README.md": {"make setup", "pulumi install"},
+    "talos_stacks/cli/commands/new/project/README.md": {"make setup"},
     "tools/bench/README.md": {"make bench", "pulumi preview", "pulumi up"},
 }
 """The quick start for a checkout, a verified installation, another Pulumi program, warnings, and the benchmarks."""

@@ -1,32 +1,100 @@
-"""Give a project the .venv in which Pulumi runs the program and the provider."""
+"""Give a project the .venv in which Pulumi runs the program and the provider.
+
+It is a small virtual environment of the project's own, with a .pth file through which it reads the installation of
+talos-stacks. So pip and uv add and remove the project's packages there, and never change the installation.
+"""
 
 import contextlib
 import json
+import shutil
 import sys
 from pathlib import Path
 
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.release import installed_release
 
+_PTH = "talos-stacks-installation.pth"
+_COMMANDS = ("talos-stacks", "talos-stacks-lab", "talos-stacks-pulumi", "pulumi-resource-talos-lifecycle")
+_PACKAGES = Path(f"lib/python{sys.version_info.major}.{sys.version_info.minor}/site-packages")
+
 
 def runs_in_virtualenv() -> bool:
-    """Return whether talos-stacks is installed in a virtual environment, to which a project can link."""
+    """Return whether talos-stacks is installed in a virtual environment, which a project can read."""
     return sys.prefix != sys.base_prefix
 
 
+def running_installation() -> Path:
+    """Return the virtual environment that has the running talos-stacks, also if a project's .venv runs it."""
+    prefix = Path(sys.prefix).resolve()
+    return installation_of(prefix) or prefix
+
+
+def installation_of(environment: Path) -> Path | None:
+    """Return the installation that a project's environment reads, or None if it has talos-stacks itself."""
+    if any(environment.glob("lib/python*/site-packages/talos_stacks-*.dist-info")):
+        return None
+    for file in environment.glob(f"lib/python*/site-packages/{_PTH}"):
+        with contextlib.suppress(OSError, ValueError):
+            return Path(json.loads(file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("#")))
+    return None
+
+
+def reads_running_installation(environment: Path) -> bool:
+    """Return whether a project's environment reads this installation, with its version of Python."""
+    has_python = (environment / "bin/python").exists() and (environment / _PACKAGES / _PTH).exists()
+    return has_python and installation_of(environment) == running_installation()
+
+
 def link_environment(folder: Path) -> None:
-    """Link the project's .venv to the running virtual environment, unless the project already has one."""
+    """Create a .venv that reads the running installation, unless the project already has one."""
     environment = folder / ".venv"
     if runs_in_virtualenv() and not environment.exists():
-        environment.unlink(missing_ok=True)  # a link to an installation that was removed
-        environment.symlink_to(sys.prefix)
+        read_installation(environment)
+
+
+def read_installation(environment: Path) -> None:
+    """Make a .venv read the running installation. A link is replaced, and an environment keeps its own packages."""
+    import venv  # slow to import
+
+    installation = running_installation()  # first, because this process may have started through the link
+    if environment.is_symlink():
+        environment.unlink()
+    is_new = not environment.exists()
+    try:
+        for outdated in (*environment.glob("bin/python*"), *environment.glob(f"lib/python*/site-packages/{_PTH}")):
+            outdated.unlink()
+        venv.create(environment, symlinks=True)  # pip comes with Pulumi's SDK
+        packages = str(installation / _PACKAGES)
+        # Unlike a plain path, `addsitedir` also follows the .pth files of the installation.
+        lines = f"#{json.dumps(str(installation))}\nimport site; site.addsitedir({packages!a})\n"
+        (environment / _PACKAGES / _PTH).write_text(lines, encoding="utf-8")
+        for name in _COMMANDS:
+            (environment / "bin" / name).unlink(missing_ok=True)
+            if (installation / "bin" / name).exists():
+                (environment / "bin" / name).symlink_to(installation / "bin" / name)
+    except BaseException:
+        if is_new:
+            shutil.rmtree(environment, ignore_errors=True)
+        raise
 
 
 def restore_environment(folder: Path) -> None:
-    """Link the .venv that a fresh clone lacks, but only if this is the release that the project pins."""
-    if (folder / ".venv").exists():
+    """Create the .venv that a fresh clone lacks, or repair one whose installation or Python is gone.
+
+    This happens only if the running talos-stacks is the release that the project pins.
+    """
+    environment = folder / ".venv"
+    if not runs_in_virtualenv() or (environment.exists() and not _has_lost_installation(environment)):
         return
     # `make setup` creates a .venv that is still missing, and `check` reports an invalid lock file.
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError):
         if json.loads((folder / LOCK_FILE).read_bytes())["version"] == installed_release():
-            link_environment(folder)
+            read_installation(environment)
+
+
+def _has_lost_installation(environment: Path) -> bool:
+    """Return whether the installation was removed, or installed again with another Python."""
+    installation = None if environment.is_symlink() else installation_of(environment)
+    if installation == running_installation():
+        return not reads_running_installation(environment)
+    return installation is not None and not installation.exists()

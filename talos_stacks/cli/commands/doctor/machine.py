@@ -4,16 +4,22 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed.plugins import find, package_version
+from talos_stacks.findings import FindingsError
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.project.lock import read_lock
 from talos_stacks.project.release import installed_release
 from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
 from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.topology.platforms import PROVIDERS
+
+_OWN_PROGRAM = "create it with talos-stacks in it, as in docs/how-to/library.md#set-up-the-project"
 
 
 def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
@@ -64,29 +70,58 @@ def check_language_host(_: CheckTarget) -> Iterator[Diagnosis]:
 
 def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Check the project's virtual environment, and that this talos-stacks is the version it pins."""
-    if not (subject.folder / ".venv/bin/python").exists():
-        yield Diagnosis(
-            "program", "bad", f"{subject.folder} has no .venv, which Pulumi runs the program in", "talos-stacks update"
-        )
-        return
-    python_path = subject.folder / ".venv/bin/python"
-    if not _succeeds(str(python_path), "-m", "pip", "--version"):
-        problem = "`python -m pip` fails in .venv, and Pulumi runs it before every preview"
-        yield Diagnosis(
-            "pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `talos-stacks update`"
-        )
+    is_generated = _is_generated(subject.folder)
+    options = {"virtualenv": ".venv"} if is_generated else _runtime_options(subject.folder)
+    if name := options.get("virtualenv"):
+        python_path = subject.folder / name / "bin/python"
+        if not python_path.exists():
+            problem = f"{subject.folder} has no {name}, which Pulumi runs the program in"
+            yield Diagnosis("program", "bad", problem, "talos-stacks update" if is_generated else _OWN_PROGRAM)
+            return
+        if options.get("toolchain", "pip") == "pip" and not _succeeds(str(python_path), "-m", "pip", "--version"):
+            problem = f"`python -m pip` fails in {name}, and Pulumi runs it before every preview"
+            alternative = ", or remove .venv and run `talos-stacks update`" if is_generated else ""
+            yield Diagnosis("pip", "bad", problem, f"{python_path} -m ensurepip{alternative}")
     current = installed_release()
     requirements = subject.folder / "requirements.txt"
     text = requirements.read_text(encoding="utf-8") if requirements.exists() else ""
     pinned = re.search(r"^talos-stacks(?:==| @ \S+/talos_stacks-)([^\s-]+)", text, re.M)
     python = ".".join(map(str, sys.version_info[:3]))
     if pinned and pinned[1] != current:
-        hint = f"install talos-stacks {pinned[1]}, or move the project to this release with `talos-stacks update`"
+        move = "move the project to this release with `talos-stacks update`" if is_generated else "change that pin"
+        hint = f"install talos-stacks {pinned[1]}, or {move}"
         yield Diagnosis(
             "program", "bad", f"this is talos-stacks {current}, but requirements.txt pins {pinned[1]}", hint
         )
     else:
         yield Diagnosis("program", "good", f"talos-stacks {current}, Python {python}")
+
+
+def _is_generated(folder: Path) -> bool:
+    """Return whether `talos-stacks new` wrote the project. `update` would fill any other with the standard files."""
+    try:
+        lock = read_lock(folder)
+    except FindingsError:  # `check` reports that.
+        return False
+    if lock:
+        return bool(lock.version)
+    is_checkout = (folder / "talos_stacks").is_dir()
+    return (folder / "stacks.mk").is_file() and not is_checkout  # as the releases without a lock file wrote it
+
+
+def _runtime_options(folder: Path) -> Mapping[str, str]:
+    try:
+        options = load((folder / "Pulumi.yaml").read_text(encoding="utf-8-sig"))[0]["runtime"]["options"]
+        return {key: str(value) for key, value in options.items()}
+    except (
+        OSError,
+        ValueError,
+        ConfigError,
+        LookupError,
+        TypeError,
+        AttributeError,
+    ):  # Pulumi reports an invalid file.
+        return {}
 
 
 def _succeeds(*command: str) -> bool:

@@ -18,6 +18,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.project.environment import read_installation
 from talos_stacks.cli.project.workflows import unguarded_workflows
 from talos_stacks.project.files import read_file
 from talos_stacks.project.install_packages import HASHES
@@ -95,4 +96,6 @@ def _apply(folder: Path, plan: UpdatePlan) -> None:
             check_unchanged(folder, plan.files)
             if environment is not None:
                 switch_environment(folder, environment)
+            elif plan.environment is EnvironmentAction.LINK:
+                read_installation(folder / ".venv")
         commit(folder, pairs)

@@ -1,8 +1,9 @@
 """Make the project's .venv run the installed release.
 
-A .venv that is a link, as ``talos-stacks new`` creates it, is pointed to the running environment. One that the project
-owns is rebuilt from requirements.txt. A virtual environment cannot be moved, so the new one is built in .venvs/ and
-.venv becomes a link to it. The old one stays in use until the new one works.
+A .venv that reads an installation, as ``talos-stacks new`` creates it, is pointed to the running one. A link to an
+installation, which earlier releases created, becomes such a .venv. One that has its own talos-stacks is rebuilt from
+requirements.txt. A virtual environment cannot be moved, so the new one is built in .venvs/ and .venv becomes a link to
+it. The old one stays in use until the new one works.
 """
 
 import os
@@ -16,8 +17,13 @@ from enum import Enum
 from pathlib import Path
 
 from talos_stacks import terminal_clock
+from talos_stacks.cli.commands.new.requirements import package_of, release_pins
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.project.environment import runs_in_virtualenv
+from talos_stacks.cli.project.environment import (
+    installation_of,
+    reads_running_installation,
+    runs_in_virtualenv,
+)
 from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.project import PACKAGE
 from talos_stacks.project.install_packages import install
@@ -31,7 +37,7 @@ class EnvironmentAction(Enum):
     """What an update does to .venv. The value describes it to the user."""
 
     KEEP = ""
-    LINK = "link .venv to the environment of this command"
+    LINK = "make .venv an environment of the project's own that reads this installation"
     REBUILD = f"rebuild .venv from requirements.txt, and keep the old one in {_BUILDS}/"
 
 
@@ -39,12 +45,23 @@ def plan_environment(project: Path, *, requirements_change: bool) -> Environment
     """Return what .venv needs."""
     venv = project / _VENV
     target = Path(os.path.realpath(venv))
-    if not target.exists():  # without a virtual environment to link to, `make setup` creates one
+    if not target.exists():  # without a virtual environment to read, `make setup` creates one
         return EnvironmentAction.LINK if runs_in_virtualenv() else EnvironmentAction.KEEP
+    if venv.is_symlink() and not target.is_relative_to(project) and runs_in_virtualenv():
+        return EnvironmentAction.LINK
+    if installation_of(target) and runs_in_virtualenv():
+        if requirements_change and _hides_pinned_packages(target):
+            return EnvironmentAction.REBUILD
+        return EnvironmentAction.KEEP if reads_running_installation(target) else EnvironmentAction.LINK
     if target == Path(sys.prefix).resolve() or (not requirements_change and _has_this_release(target)):
         return EnvironmentAction.KEEP
-    is_shared = not target.is_relative_to(project)
-    return EnvironmentAction.LINK if is_shared and runs_in_virtualenv() else EnvironmentAction.REBUILD
+    return EnvironmentAction.REBUILD
+
+
+def _hides_pinned_packages(environment: Path) -> bool:
+    """Return whether `pulumi install` or pip has added a dependency, which Python prefers to the installation's."""
+    own = {package_of(path.name.partition("-")[0]) for path in environment.glob("lib/*/site-packages/*.dist-info")}
+    return not own.isdisjoint(map(package_of, release_pins()))
 
 
 def _has_this_release(environment: Path) -> bool:
@@ -65,9 +82,9 @@ def _has_this_release(environment: Path) -> bool:
 def prepared_environment(
     project: Path, action: EnvironmentAction, requirements: Path, hashes: Path | None
 ) -> Iterator[Path | None]:
-    """Yield the target for ``switch_environment``, building it first if needed. An unused build is removed."""
+    """Yield the new build for ``switch_environment``, if one is needed. An unused build is removed."""
     if action is not EnvironmentAction.REBUILD:
-        yield Path(sys.prefix) if action is EnvironmentAction.LINK else None
+        yield None
         return
     builds = project / _BUILDS
     builds.mkdir(exist_ok=True)
@@ -98,7 +115,7 @@ def _build(project: Path, environment: Path, requirements: Path, hashes: Path | 
     }
     for name, step in steps.items():
         if step():
-            hint = "fix the error above, or remove .venv so that the update links to the environment of this command"
+            hint = "fix the error above, or remove .venv so that the update makes it read this installation"
             raise CliError(f"cannot rebuild .venv: {name} failed; nothing was updated\n{hint}")
 
 

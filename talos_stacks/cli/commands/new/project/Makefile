@@ -8,7 +8,7 @@ BIN := .venv/bin
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-# `talos-stacks new` links .venv to its own environment. In a fresh clone, as in CI, this rule creates one.
+# `talos-stacks new` creates a .venv that reads its installation. In a fresh clone, as in CI, this rule creates one.
 $(BIN)/talos-stacks:
 	@echo "==> Installing the Python packages in requirements.txt"
 	@rm -rf .venv

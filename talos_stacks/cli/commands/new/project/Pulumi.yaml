@@ -5,7 +5,7 @@ runtime:
   name: python
   options:
     toolchain: pip
-    virtualenv: .venv # run `make setup`; `pulumi install` fails while this is a link
+    virtualenv: .venv
 plugins:
   providers:
     - { name: talos-lifecycle, path: ./provider } # part of talos-stacks
