@@ -33,7 +33,6 @@ EXISTING = {
     "lifecycle/node/lease_reader.py:is_renewed_within",
     "lifecycle/node/leftover_cordons.py:remove_leftover_cordons",
     "lifecycle/node/losses.py:find_kept_mounts",
-    "lifecycle/node/recovery_gate.py:_has_only_stuck_pods",
     "lifecycle/node/staged_config.py:uncordon_node",
     "lifecycle/node/unchecked_systems.py:describe_unchecked_systems",
     "lifecycle/rollout/health.py:find_vip_holders",

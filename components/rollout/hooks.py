@@ -98,6 +98,7 @@ class Rollout:
             wait_options,
             without_etcd=without_etcd,
             is_new_cluster=not state.is_bootstrapped,
+            held=[node.name for node in topology.held],
         )
         self._context = context = RolloutContext(
             changing,

@@ -5,9 +5,12 @@ The fields and messages are those of Kubernetes 1.34, which tests/e2e/test_workl
 
 import hashlib
 import itertools
+import time
 from collections import Counter
+from datetime import UTC, datetime
+from functools import cache
 
-from talos_stacks.clients.kubernetes.pods import is_ready
+from talos_stacks.clients.kubernetes.pods import is_ready, ready_seconds
 
 OPERATOR = "example.net/v1"
 """The API version of every kind that Kubernetes does not have."""
@@ -22,6 +25,7 @@ class Workloads:
         capacity: How many pods fit on a Node, apart from those of DaemonSets.
         start_seconds: How long a pod takes to get ready.
         broken: The Nodes on which no container runs, each with the kubelet's reason.
+        crashes: ``crashes(pod, started)`` says whether a container that has started at that time is in a crash loop.
         cut: The sets of two Nodes between which the pod network drops all packets.
         dial_error: What a connection between those Nodes ends with.
         silent: The Nodes whose kubelets do not report the status of their pods.
@@ -38,6 +42,7 @@ class Workloads:
         self.capacity = 110
         self.start_seconds = 0.0
         self.broken = {}
+        self.crashes = lambda _pod, _started: False
         self.cut = []
         self.dial_error = "i/o timeout"
         self.silent = set()
@@ -119,6 +124,8 @@ class Workloads:
             if self.is_manager_running and controller["kind"] != "DaemonSet":
                 pods = self.pods_of(controller)
                 counts = {"replicas": len(pods), "readyReplicas": sum(map(is_ready, pods))}
+                if seconds := controller["spec"].get("minReadySeconds"):
+                    counts["availableReplicas"] = sum(is_ready(pod) and ready_seconds(pod) >= seconds for pod in pods)
                 controller["status"] = {key: count for key, count in counts.items() if count}
 
     def _control(self, controller):
@@ -229,7 +236,13 @@ class Workloads:
         if self._started.get(uid, ("", 0))[0] != machine.boot_id:
             self._started[uid] = (machine.boot_id, now + self.start_seconds)
         container = {"name": "app", "containerID": f"containerd://{_container_id(pod, machine.boot_id)}"}
-        ready = {"type": "Ready", "status": str(now >= self._started[uid][1])}
+        started = self._started[uid][1]
+        ready = {"type": "Ready", "status": str(now >= started)}
+        if self.crashes(pod, started):
+            container["state"] = {"waiting": {"reason": "CrashLoopBackOff"}}
+            ready["status"] = "False"
+        elif now >= started:
+            ready["lastTransitionTime"] = _timestamp(round(time.time() - now + started, 3))
         pod["status"] = {"phase": "Running", "conditions": [ready], "containerStatuses": [container]}
 
     def _create_sandbox(self, pod):
@@ -271,6 +284,11 @@ def _owner(controller):
     if kind == "Deployment":
         kind, name = "ReplicaSet", f"{name}-{_digest(controller['spec']['template'])[:10]}"
     return {"apiVersion": controller["apiVersion"], "kind": kind, "name": name, "controller": True}
+
+
+@cache
+def _timestamp(seconds):
+    return datetime.fromtimestamp(seconds, UTC).isoformat()
 
 
 def _container_id(pod, boot):

@@ -7,7 +7,8 @@ from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource, list_items
 from talos_stacks.clients.kubernetes.pods import Pod
 
-_PAGE = 250  # pods
+_PAGE = 250  # objects
+_PODS = Resource("/api/v1", "pods", namespaced=True)
 _APPS = {
     kind: Resource("/apis/apps/v1", f"{kind.lower()}s", namespaced=True)
     for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
@@ -73,6 +74,22 @@ class Controller:
         return self._reported("readyReplicas")
 
     @property
+    def reported_available(self) -> int:
+        """How many pods its status reports as ready for `min_ready_seconds`."""
+        return self._reported("availableReplicas")
+
+    @property
+    def min_ready_seconds(self) -> int:
+        """How long a pod has to be ready before it counts. In an operator's kind, the field can mean anything."""
+        return int(self.spec.get("minReadySeconds") or 0) if self.reference.group == "apps" else 0
+
+    @property
+    def revision(self) -> str:
+        """A value that changes when its owners edit its spec, or create it again."""
+        metadata = self.found.get("metadata") or {}
+        return f"{metadata.get('uid')}/{metadata.get('generation')}"
+
+    @property
     def reported_pods(self) -> int:
         """How many pods its status reports, ready or not."""
         return max(self._reported("replicas"), self.reported_ready)
@@ -127,8 +144,17 @@ class Controllers:
 
     async def pods(self, reference: Reference, selector: str, **query: str) -> AsyncIterator[Pod]:
         """Yield the pods of a controller, a page at a time. ``selector`` only narrows the search."""
-        if selector:
-            query["labelSelector"] = selector
-        async for pod in list_items(self._client, f"/api/v1/namespaces/{reference.namespace}/pods", _PAGE, **query):
+        async for pod in self.select_pods(reference.namespace, selector, **query):
             if reference in controllers_of(pod):
                 yield pod
+
+    def select_pods(self, namespace: str, selector: str, **query: str) -> AsyncIterator[Pod]:
+        """Yield the pods that match a label selector, in one namespace or else in all."""
+        if selector:
+            query["labelSelector"] = selector
+        return list_items(self._client, _PODS.path(namespace), _PAGE, **query)
+
+    async def of_kind(self, kind: str) -> AsyncIterator[Controller]:
+        """Yield the controllers of a kind in the group apps, in all namespaces."""
+        async for found in list_items(self._client, _APPS[kind].path(), _PAGE):
+            yield Controller(Reference(kind, found["metadata"]["namespace"], found["metadata"]["name"], "apps"), found)

@@ -7,16 +7,32 @@ once.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
+from talos_stacks.clients.kubernetes.events import last_warning
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.pods import Pod, describe, is_active, is_serving, is_unschedulable
+from talos_stacks.clients.kubernetes.pods import Pod, describe, is_active, is_failing, is_serving, is_unschedulable
 
 _LONGEST_DELAY = 120.0  # seconds
+
+
+class ReplacementError(Exception):
+    """A drain has stopped, because the replacement of a pod fails on a Node that the rollout has changed."""
+
+
+@dataclass(frozen=True)
+class Rollout:
+    """The workloads that have to come back after this drain, and the Nodes that have changed before it."""
+
+    workloads: Collection[Reference] = ()
+    changed_nodes: Collection[str] = ()
+
+
+NO_ROLLOUT = Rollout()
 
 
 @dataclass
@@ -32,9 +48,13 @@ class _Spared:
 
 
 class LastPods:
-    """The pods that one drain spares for now. A replacement that does not come delays the drain, but never stops it."""
+    """The pods that one drain spares for now. It stops only for a replacement that fails on a changed Node."""
 
-    def __init__(self, client: Client, node: str, timeout: float, report: Callable[[str], None]) -> None:
+    def __init__(
+        self, client: Client, node: str, timeout: float, report: Callable[[str], None], rollout: Rollout
+    ) -> None:
+        self._client = client
+        self._rollout = rollout
         self._controllers = Controllers(client)
         self._node = node
         self._longest_delay = min(timeout, _LONGEST_DELAY)
@@ -48,7 +68,10 @@ class LastPods:
         return any(self._clock() < (spared.deadline or 0) for spared in (self._spared or {}).values())
 
     async def spare(self, pods: Sequence[Pod]) -> dict[str, str]:
-        """Of the pods to evict, return the UIDs of those that stay in this round, each with the reason."""
+        """Of the pods to evict, return the UIDs of those that stay in this round, each with the reason.
+
+        Raises ReplacementError.
+        """
         ready = _ready_replicas(pods)
         if self._spared is None:
             # The highest ordinal stays, because a StatefulSet may start its pods only in order.
@@ -81,10 +104,30 @@ class LastPods:
         others = [pod for pod in listed if is_active(pod) and pod["metadata"]["uid"] not in leaving]
         if any(map(is_serving, others)):
             return False
+        if spared.deadline is not None and self._clock() >= spared.deadline and reference in self._rollout.workloads:
+            await self._reject_failure(reference, others)
         reason = describe(others[0]) if others else "it has no other pod"
         return self._can_wait(
             reference, spared, reason, is_hopeless=bool(others) and all(map(is_unschedulable, others))
         )
+
+    async def _reject_failure(self, reference: Reference, replacements: Sequence[Pod]) -> None:
+        """A pod that is only slow, or waits for the volume of the spared pod, is no evidence against its Node."""
+        for pod in replacements:
+            if pod["spec"].get("nodeName") in self._rollout.changed_nodes and await self._cannot_run(pod):
+                raise ReplacementError(
+                    f"{self._node}: the drain has stopped before the last ready pod of {reference}, because its"
+                    f" replacement does not run on a node that has just changed: {describe(pod)}"
+                )
+
+    async def _cannot_run(self, pod: Pod) -> bool:
+        if is_failing(pod):
+            return True
+        try:
+            is_pending = pod["status"].get("phase") == "Pending"
+            return is_pending and (await last_warning(self._client, pod)).startswith("FailedCreatePodSandBox")
+        except KubernetesError:
+            return True  # The check has not passed, and the pod is not ready after all this time.
 
     def _can_wait(self, reference: Reference, spared: _Spared, reason: str, *, is_hopeless: bool = False) -> bool:
         if spared.deadline is None or (self._clock() < spared.deadline and not is_hopeless):

@@ -1,6 +1,8 @@
 """Describe the state of pods, as `kubectl describe` would explain it."""
 
+import math
 import re
+import time
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -52,6 +54,19 @@ def is_ready(pod: Pod) -> bool:
 def is_serving(pod: Pod) -> bool:
     """Return whether a pod is ready, and is neither being deleted nor between two crashes."""
     return is_ready(pod) and not pod["metadata"].get("deletionTimestamp") and not is_in_crash_loop(pod)
+
+
+def ready_seconds(pod: Pod) -> float:
+    """Return for how long a pod has been ready. A reboot restarts its containers, and can leave its condition as is."""
+    statuses = (pod.get("status") or {}).get("containerStatuses") or ()
+    starts = (((status.get("state") or {}).get("running") or {}).get("startedAt") for status in statuses)
+    times = filter(None, (_condition(pod, "Ready").get("lastTransitionTime"), *starts))
+    return min((time.time() - datetime.fromisoformat(str(since)).timestamp() for since in times), default=math.inf)
+
+
+def is_failing(pod: Pod) -> bool:
+    """Return whether a container of a pod has crashed or cannot be created, which is more than a slow start."""
+    return bool(failure(pod)) or is_in_crash_loop(pod)
 
 
 def is_finished(pod: Pod) -> bool:

@@ -34,13 +34,15 @@ class Baseline:
     """A controller before a change, and the number of its ready pods that have to come back.
 
     ``selector`` finds the pods of an operator's kind. Without ``has_count``, the controller does not say how many pods
-    it wants, so only its pods show that.
+    it wants, so only its pods show that. Once a workload has come back, ``revision`` tells whether its owners
+    have changed it since.
     """
 
     controller: Reference
     ready: int = 1
     has_count: bool = True
     selector: str = ""
+    revision: str | None = None
 
     @property
     def is_per_node(self) -> bool:

@@ -6,7 +6,8 @@ can still say Ready. So a pod on the changed node counts only if its Node is rea
 
 import contextlib
 from collections.abc import Callable, Collection, Coroutine, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
@@ -18,9 +19,11 @@ from talos_stacks.clients.kubernetes.pods import (
     describe,
     has_negative_priority,
     is_active,
+    is_failing,
     is_serving,
     name_of,
     pods_on,
+    ready_seconds,
 )
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.findings import plural
@@ -35,13 +38,38 @@ _MAX_SEARCHED = 250  # pods
 
 @dataclass(frozen=True)
 class Shortfall:
-    """A controller that is not back. ``pod`` is one of its pods that is not ready, if it has any."""
+    """A controller that is not back. It has ``ready`` pods, and ``unready`` are the known ones that do not count."""
 
     baseline: Baseline
     waiting_for: str
     seen: str
-    pod: Pod | None = None
+    unready: Sequence[Pod] = ()
     controller: Controller | None = None
+    ready: int = 0
+
+    @property
+    def pod(self) -> Pod | None:
+        """The pod that explains the shortfall best, if there is any."""
+        return max(
+            self.unready,
+            key=lambda pod: (not has_negative_priority(pod), is_active(pod), is_failing(pod)),
+            default=None,
+        )
+
+    @property
+    def nodes(self) -> frozenset[str]:
+        """The Node of each pod that does not count, or an empty name if it has none."""
+        return frozenset(pod["spec"].get("nodeName") or "" for pod in self.unready)
+
+    @property
+    def failing_on(self) -> frozenset[str]:
+        """The Nodes on which a pod fails, and is not just starting."""
+        return frozenset(pod["spec"].get("nodeName") or "" for pod in self.unready if is_failing(pod))
+
+    @property
+    def min_ready_seconds(self) -> int:
+        """How long a pod has to be ready before it counts."""
+        return self.controller.min_ready_seconds if self.controller else 0
 
 
 @dataclass(frozen=True)
@@ -53,16 +81,29 @@ class ChangedNode:
         name: The name of the node or its successor. Empty if it has left without one.
         node: The Node with that name, if it is registered.
         containers: Lists the containers that run on it.
+        is_unverified: No gate has seen its kubelet work since its last change.
     """
 
     old_name: str
     name: str
     node: Node | None
     containers: Callable[[], Coroutine[Any, Any, Sequence[Container]]]
+    is_unverified: bool = False
+
+
+async def _no_containers() -> Sequence[Container]:
+    return ()
+
+
+NO_NODE = ChangedNode("", "", None, _no_containers)
+"""For a search that takes the status of every pod as it is."""
 
 
 class ShortfallSearch:
-    """One poll. Methods raise KubernetesError and TalosError."""
+    """One poll. Methods raise KubernetesError and TalosError.
+
+    ``returned`` has the baselines that are met, each with the revision of its controller.
+    """
 
     def __init__(self, api: Client, changed: ChangedNode) -> None:
         self._api = api
@@ -70,12 +111,13 @@ class ShortfallSearch:
         self._controllers = Controllers(api)
         self._containers = Once(changed.containers)
         self._local_pods: list[Pod] = []
+        self.returned: list[Baseline] = []
 
     async def find(self, baselines: Collection[Baseline]) -> list[Shortfall]:
         """Return the shortfalls, those of DaemonSets first, because other pods may need them."""
         node = self._changed.node
         names = {self._changed.old_name, node.name} if node else {self._changed.old_name}
-        self._local_pods = [pod for name in names for pod in await pods_on(self._api, name)]
+        self._local_pods = [pod for name in filter(None, names) for pod in await pods_on(self._api, name)]
         ordered = sorted(baselines, key=lambda baseline: (not baseline.is_per_node, baseline.controller))
         shortfalls = filter(None, await gather_few(map(self._check, ordered)))
         # The record of an earlier run can list placeholders, and a workload can get a lower priority at any time.
@@ -86,7 +128,7 @@ class ShortfallSearch:
         pod, controller = shortfall.pod, shortfall.controller
         if pod is None:
             return f"{shortfall.seen}; {await self._explain_missing_pod(controller)}" if controller else shortfall.seen
-        if doubt := is_serving(pod) and await self._doubt(pod):
+        if doubt := is_serving(pod) and await self._doubt(controller, pod):
             return f"{shortfall.seen}; {name_of(pod)} {doubt}"
         reason = describe(pod)
         # The kubelet gives the reason for a failed sandbox, mount or probe only in an event.
@@ -96,22 +138,35 @@ class ShortfallSearch:
 
     async def _check(self, baseline: Baseline) -> Shortfall | None:
         local = [pod for pod in self._local_pods if baseline.controller in controllers_of(pod)]
+        controller = await self._read_controller(baseline)
+        if controller is None or baseline.revision not in (None, controller.revision):
+            return None  # Its owners have deleted it, or have changed it after it came back.
         if baseline.is_per_node:
-            return await self._check_node(baseline, local)
-        reference = baseline.controller
-        controller = await self._controllers.get(reference) if baseline.has_count else Controller(reference, {})
-        if controller is None:
+            return await self._check_node(baseline, controller, local)
+        counted = controller if baseline.has_count else Controller(baseline.controller, {})
+        count = await count_pods(self._controllers, counted, baseline.selector, local, partial(self._doubt, counted))
+        ready, unready = count.ready, count.unready
+        if counted.min_ready_seconds and not count.is_complete:
+            ready = min(ready, counted.reported_available)
+        needed = min(baseline.ready, len(count.pods) if counted.wanted is None else counted.wanted)
+        if ready >= needed:
+            self.returned.append(replace(baseline, ready=needed, revision=controller.revision))
             return None
-        count = await count_pods(self._controllers, controller, baseline.selector, local, self._doubt)
-        wanted = len(count.pods) if controller.wanted is None else controller.wanted
-        needed = min(baseline.ready, wanted)
-        if count.ready >= needed:
-            return None
-        culprit = min(count.unready, key=has_negative_priority, default=None)
-        if culprit is None and not count.is_complete:
-            culprit = await self._search_unready_pod(controller, controller.selector or baseline.selector)
+        if not unready and not count.is_complete:
+            culprit = await self._search_unready_pod(counted, counted.selector or baseline.selector)
+            unready = [culprit] if culprit else []
         waiting_for = f"{baseline.controller} to have {plural(needed, 'ready pod')}"
-        return Shortfall(baseline, waiting_for, f"it has {count.ready}", culprit, controller)
+        return Shortfall(baseline, waiting_for, f"it has {ready}", unready, counted, ready)
+
+    async def _read_controller(self, baseline: Baseline) -> Controller | None:
+        """A static pod has no controller. One that states no count is judged by its pods, even if it is unreadable."""
+        reference = baseline.controller
+        if baseline.has_count and reference.kind != "Pod":
+            return await self._controllers.get(reference)
+        with contextlib.suppress(KubernetesError):
+            if reference.kind != "Pod" and (controller := await self._controllers.get(reference)):
+                return controller
+        return Controller(reference, {})
 
     async def _search_unready_pod(self, controller: Controller, selector: str) -> Pod | None:
         """Search a large workload. The API server can select pending pods, but not running ones that are not ready."""
@@ -127,37 +182,34 @@ class ShortfallSearch:
                     break
         return None
 
-    async def _check_node(self, baseline: Baseline, local: Sequence[Pod]) -> Shortfall | None:
+    async def _check_node(self, baseline: Baseline, controller: Controller, local: Sequence[Pod]) -> Shortfall | None:
         """Check a DaemonSet or a static pod. A static pod that the config no longer has loses its mirror pod."""
         name, node = self._changed.name, self._changed.node
+        if not name:
+            return None
         pods = [pod for pod in local if node and pod["spec"]["nodeName"] == node.name]
-        if not name or any([await self._counts(pod) for pod in pods]):
+        if any([is_serving(pod) and not await self._doubt(controller, pod) for pod in pods]):
+            self.returned.append(replace(baseline, selector=controller.selector, revision=controller.revision))
             return None
         if baseline.controller.kind == "Pod":
-            return (
-                Shortfall(baseline, f"static {baseline.controller} to be ready", "it is not", pods[0]) if pods else None
-            )
-        controller = await self._controllers.get(baseline.controller)
-        if controller is None:
-            return None
+            return Shortfall(baseline, f"static {baseline.controller} to be ready", "it is not", pods) if pods else None
         waiting_for = f"{baseline.controller} to have a ready pod on {name}"
         if node is None:
             return Shortfall(baseline, waiting_for, f"{name} has no Node")
         if not is_meant_for((controller.spec.get("template") or {}).get("spec") or {}, node):
             return None
-        culprit = max(pods, key=is_active, default=None)
-        return Shortfall(
-            baseline, waiting_for, "it has none" if node.ready else "the Node is not ready", culprit, controller
-        )
+        seen = "it has none" if node.ready else "the Node is not ready"
+        return Shortfall(baseline, waiting_for, seen, pods, controller)
 
-    async def _counts(self, pod: Pod) -> bool:
-        return is_serving(pod) and not await self._doubt(pod)
-
-    async def _doubt(self, pod: Pod) -> str:
-        """Return why the Ready condition of a pod is out of date, or an empty string."""
+    async def _doubt(self, controller: Controller | None, pod: Pod) -> str:
+        """Return why a pod does not count in spite of its Ready condition, or an empty string."""
+        if controller and controller.min_ready_seconds and ready_seconds(pod) < controller.min_ready_seconds:
+            return f"has not yet been ready for its minReadySeconds of {controller.min_ready_seconds}"
         node, name = self._changed.node, pod["spec"].get("nodeName")
         if node is None or name != node.name:
             return "is reported as ready, but its Node is gone" if name == self._changed.old_name else ""
+        if self._changed.is_unverified:
+            return "is reported as ready, but its kubelet has not been seen to work since the node's last change"
         if not node.ready:
             return "is reported as ready, but its Node is not ready"
         for status in pod["status"].get("containerStatuses") or ():

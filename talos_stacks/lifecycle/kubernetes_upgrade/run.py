@@ -124,12 +124,14 @@ class _Upgrade:
         upgraded = [config.member.machine for config in configs if config.member.machine.name not in outdated]
         await gates.leases.wait_for_unverified(upgraded)
         damaged = await gates.recovery.find_damaged() & outdated.keys()  # first, because this may be their repair
-        batches = [*self._order.batches(damaged), *self._order.batches(outdated.keys() - damaged)]
+        groups = (damaged & gates.recovery.stuck, damaged - gates.recovery.stuck, outdated.keys() - damaged)
+        batches = [batch for group in groups for batch in self._order.batches(group)]
         for index, batch in enumerate(batches):
             if is_pause_requested(self._client_pool.credentials):  # A kubelet may be older than the API servers.
                 left = [name for later in batches[index:] for name in later.nodes]
                 raise TimeLimitReached(left, kubernetes=self._kubernetes.version)
             await all_of(upgrade(outdated[name], is_first=bool(batch.soak)) for name in batch.nodes)
+        await gates.recovery.confirm()
 
     async def _find_unfinished_soaks(self, configs: Sequence[NodeConfig]) -> set[str]:
         machines = (config.member.machine for config in configs)

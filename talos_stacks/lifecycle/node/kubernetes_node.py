@@ -12,6 +12,7 @@ from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
 from talos_stacks.clients.kubernetes.drain import has_workload_pods
 from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
+from talos_stacks.clients.kubernetes.last_pods import NO_ROLLOUT, ReplacementError, Rollout
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
@@ -33,7 +34,7 @@ from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.health.workload.erased_disk_watch import ErasedDiskWatch
 from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.health.workload.probe import WorkloadProbe
-from talos_stacks.health.workload.spec import is_skipped
+from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import load_balancers
 from talos_stacks.lifecycle.node.annotations import (
@@ -44,6 +45,7 @@ from talos_stacks.lifecycle.node.annotations import (
     Marker,
     marker_in,
 )
+from talos_stacks.lifecycle.node.recovery_record import records_on
 from talos_stacks.lifecycle.node.spec import NodeRef, Task
 from talos_stacks.program_report import ProgramReport, send
 
@@ -122,6 +124,9 @@ class MachineNode:
         self._has_pods_left = not self._task.drain_timeout
         try:
             await self._cordon_and_drain()
+        except ReplacementError as error:
+            hint = f"fix the cause or revert the change, and run the command again; to evict the pod, set {SKIP}=1"
+            raise OperationError(f"{error}; {hint}") from None
         except DrainError as error:
             if not self._task.go_on_undrained:
                 raise
@@ -230,7 +235,8 @@ class MachineNode:
             await self._leave_load_balancers(node)
             return
         for _ in range(_DRAINS):
-            await drain(client, node.name, timeout=self._task.drain_timeout, report=self._wait_options.report)
+            timeout, report = self._task.drain_timeout, self._wait_options.report
+            await drain(client, node.name, timeout=timeout, report=report, rollout=self._rollout_in(node))
             await self._leave_load_balancers(node)
             await self._wait_for_detach(client, node.name)
             client, node = await self._with_retries(cordon)
@@ -259,6 +265,13 @@ class MachineNode:
         if remaining > 0:
             self._wait_options.report(progress.wait(machine, f"the load balancers to remove it ({remaining:.0f} s)"))
             await asyncio.sleep(remaining)
+
+    def _rollout_in(self, node: Node) -> Rollout:
+        """The workload check has just written this record, possibly in another process."""
+        record = next((record for record in records_on(node) if record.name == self._task.machine.name), None)
+        if record is None or is_skipped() or not self._task.health_checks.workloads.is_enabled:
+            return NO_ROLLOUT
+        return Rollout({baseline.controller for baseline in record.baselines}, record.nodes_changed_before)
 
     async def _wait_for_detach(self, client: Client, name: str) -> None:
         """Let the CSI volumes detach, so that their pods can start elsewhere while the node is down.

@@ -53,6 +53,7 @@ class RollingRestart:
         await self.change_control_planes(change, message)
         for worker in self._machines.running(self._workers):
             await self.change_worker(worker, change, message)
+        await self._recovery.confirm()
 
     async def _apply(self, machine: NodeRef, change: Change, message: str) -> bool:
         restart = recovery_gate.Change.live("the secrets", is_control_plane=machine in self._control_planes)

@@ -54,16 +54,20 @@ class HealthProbe:
         without_etcd: Collection[str] = (),
         warn: Report | None = None,
         is_new_cluster: bool = False,
+        held: Collection[str] = (),
+        recovery: "RecoveryGate | None" = None,
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update.
 
         ``without_etcd`` names nodes that count as having no etcd if they do not respond. ``warn`` receives the
         warnings that ``wait_options.report`` would get. ``is_new_cluster`` says that the state has no bootstrap.
+        ``held`` names the held nodes, which ``topology`` lacks. ``recovery`` continues the gate of another probe.
         """
         if warn:
             wait_options = replace(wait_options, report=partial(progress.route, info=wait_options.report, warn=warn))
         self._without_etcd = without_etcd
         self._is_new_cluster = is_new_cluster
+        self._held = held
         self._topology = topology
         self._leaving = leaving
         self._members = (*topology.controlplanes, *leaving)
@@ -71,7 +75,7 @@ class HealthProbe:
         self._wait_options = wait_options
         self._shared_pool: contextlib.AbstractAsyncContextManager[ClientPool] | None = None
         self._leases: LeaseGate | None = None
-        self._recovery: RecoveryGate | None = None
+        self._recovery = recovery
         self._started = time.monotonic()
 
     async def leases(self) -> "LeaseGate":
@@ -89,7 +93,7 @@ class HealthProbe:
         credentials = await self._credentials()
         if self._recovery is None:
             check = health_checks_of(self._topology).workloads
-            self._recovery = RecoveryGate(self._members, credentials, self._wait_options, check)
+            self._recovery = RecoveryGate(self._members, credentials, self._wait_options, check, self._held)
         return self._recovery
 
     async def follow(self, moved: Node) -> None:

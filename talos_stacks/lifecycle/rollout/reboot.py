@@ -31,7 +31,7 @@ _COMMAND = "reboot"
 
 
 class RollingReboot:
-    """One rolling reboot. ``rebooted`` names the nodes that have passed all their gates so far."""
+    """One rolling reboot. ``rebooted`` names the nodes that have rebooted, even if a later gate has failed."""
 
     def __init__(
         self,
@@ -43,9 +43,10 @@ class RollingReboot:
         """``deployed`` names the nodes in the state."""
         self._credentials, self._wait_options = credentials, wait_options
         self._members = possible_members(topology, deployed)
+        held = [node.name for node in topology.held]
         self._topology = topology = topology.without_held_nodes()
         leaving = [node for node in self._members if node not in topology.controlplanes]
-        self._probe = probe = HealthProbe(topology, leaving, self._get_credentials, wait_options)
+        self._probe = probe = HealthProbe(topology, leaving, self._get_credentials, wait_options, held=held)
         soak = Soak.of(topology, self._members, self._get_credentials, wait_options)
         self._runner = NodeRunner(
             topology,
@@ -95,8 +96,13 @@ class RollingReboot:
             operation.note_outage(await reboot_node(task, self._credentials, self._wait_options.report))
             operation.may_be_cordoned = True
 
-        await self._runner.run(NodeOperation(node, action=reboot, change=change, interrupted=interrupted))
-        self.rebooted.append(node.name)
+        operation = NodeOperation(node, action=reboot, change=change, interrupted=interrupted)
+        await self._runner.begin(operation)
+        try:
+            await self._runner.finish(operation)
+        finally:
+            if not operation.may_be_cordoned:  # Its records hold back the other nodes, and a second reboot cannot help.
+                self.rebooted.append(node.name)
         self._wait_options.report(progress.activity(node, "is back"))
 
     async def _get_credentials(self) -> Credentials:

@@ -86,6 +86,8 @@ class NodeRunner:
         self._effects = effects
         self._config_gates = config_gates
         self._waiting_for_damaged = asyncio.Lock()
+        self._blocked: set[str] = set()  # the nodes that wait for that lock
+        self._finished = 0  # how many changes have passed their gates
 
     async def run(self, operation: NodeOperation) -> None:
         """Take a node through an operation whose action makes the whole change."""
@@ -113,6 +115,7 @@ class NodeRunner:
         try:
             if self._scheduler.holds_slot(node):
                 await self._pass_gates_after(operation)
+                self._finished += 1
         except Exception:
             self._scheduler.stop(node)
             await self._uncordon(operation, NODE_PROBE)
@@ -134,7 +137,7 @@ class NodeRunner:
                 await (await self._probe.leases()).abandon(node)
             await self._uncordon(operation, NODE_PROBE)
             if self._scheduler.holds_slot(node):
-                await (await self._probe.recovery()).postpone(node)
+                await (await self._probe.recovery()).abandon(node)
         finally:
             self._scheduler.release(node)  # last, so that this node's error precedes those of the waiting nodes
 
@@ -165,8 +168,7 @@ class NodeRunner:
         leases = await self._probe.leases()
         await self._wait_for_damaged(operation)
         is_healthy = await self._acquire_slot(operation)  # and wait until the other nodes are healthy
-        recovery, change = await self._probe.recovery(), self._describe(operation)
-        while is_healthy and await recovery.is_blocked(node, change):  # by a node that has changed meanwhile
+        while is_healthy and await self._finds_damage(operation):
             await operation.provider_step.aclose()
             self._scheduler.release(node)
             await self._wait_for_damaged(operation)
@@ -177,6 +179,15 @@ class NodeRunner:
         self._scheduler.require_time(node, operation.change)  # again, because these waits can be long
         await self._scheduler.begin_soak(node)
 
+    async def _finds_damage(self, operation: NodeOperation) -> bool:
+        """Return whether the node has to wait for the workloads of those that have changed before it."""
+        node, change = operation.node, self._describe(operation)
+        recovery = await self._probe.recovery()
+        if await recovery.is_blocked(node, change):
+            return True
+        await recovery.review(node)
+        return await recovery.is_blocked(node, change)
+
     async def _is_repair(self, operation: NodeOperation) -> bool:
         return operation.is_repair or operation.is_joining or not await self._scheduler.is_healthy(operation.node)
 
@@ -184,18 +195,25 @@ class NodeRunner:
         """Wait without a slot, which the repair may need. The time does not run out while other nodes are changing."""
         node, scheduler = operation.node, self._scheduler
         recovery = await self._probe.recovery()
-        if await self._is_repair(operation) or not await recovery.find_damaged():
+        if await self._is_repair(operation) or not await recovery.knows_damage():
             return
         change = self._describe(operation)
+
+        def has_repair_behind() -> bool:
+            """Missing pods can move to a node that waits for the lock. Its change may be their repair."""
+            return not self._blocked.isdisjoint(recovery.stuck)
+
         while await recovery.is_blocked(node, change):
+            self._blocked.add(node.name)
             async with self._waiting_for_damaged:
+                self._blocked.remove(node.name)
                 scheduler.require_no_failure(node)
-                releases = scheduler.releases
+                finished = self._finished
                 try:
-                    await recovery.wait_for_damaged(node, change)
+                    await recovery.wait_for_damaged(node, change, gives_way=has_repair_behind)
                 except NotReady:
                     scheduler.require_no_failure(node)
-                    if scheduler.is_idle and releases == scheduler.releases:
+                    if scheduler.is_idle and finished == self._finished:
                         scheduler.stop(node)
                         raise
 
@@ -205,7 +223,7 @@ class NodeRunner:
             is_control_plane=node.is_controlplane,
             settings=gates.changed_settings(node, operation.config) if gates and operation.config else frozenset(),
             is_live=operation.is_live,
-            skips_workers=node.is_controlplane and operation.kind is not None,  # A plain reboot repairs no worker.
+            kinds=[str(kind) for kind in (operation.kind, *operation.shared) if kind],
         )
 
     async def _record_lease(self, operation: NodeOperation) -> None:

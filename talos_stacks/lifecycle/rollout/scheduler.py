@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 NodeStep = Callable[[Node], Awaitable[None]]
 
-_JOINING, _UNHEALTHY, _INTERRUPTED, _IN_ORDER, _HAS_VIP = range(5)
+_JOINING, _UNHEALTHY, _INTERRUPTED, _DAMAGED, _IN_ORDER, _HAS_VIP = range(6)
 """The priorities of the nodes that wait for a slot."""
 _SHARED_CHECK_SECONDS = 2.0
 """How long after its start a control plane health check is reused for more workers, unless a slot is released."""
@@ -32,6 +32,14 @@ _SHARED_CHECK_SECONDS = 2.0
 
 class RolloutStopped(Exception):  # noqa: N818 - the node that stopped the rollout reports the error
     """A node was not changed because another node failed."""
+
+
+@dataclass(frozen=True)
+class _Damaged:
+    """The nodes that were damaged when the rollout began, and those of them on which pods were stuck."""
+
+    nodes: frozenset[str]
+    stuck: frozenset[str]
 
 
 @dataclass(frozen=True)
@@ -88,8 +96,6 @@ class RolloutScheduler:
         self._unhealthy_workers_respond = Once(self._wait_for_dead_workers)
         self._vip_holders = Once(probe.find_vip_holders)
         self._failed_node: str | None = None
-        self.releases = 0
-        """How often a node has released its slot."""
 
     async def acquire(
         self,
@@ -186,7 +192,6 @@ class RolloutScheduler:
             return
         self._soaking.pop(node.name, None)
         self._shared_check_expiry = 0.0
-        self.releases += 1
         if failed:
             self.stop(node)
         self._slots[node.machine_type].release(node.name)
@@ -221,7 +226,10 @@ class RolloutScheduler:
         self, node: Node, interrupted: Collection[str], change: NodeChange = NodeChange()
     ) -> None:
         """Wait until the nodes that go before this one have queued for a slot, or their head start is over."""
-        for group in await self._survey.predecessors_of(node, await self._half_done(interrupted)):
+        first, damaged = await self._half_done(interrupted), (await self._damaged()).nodes
+        if node.name not in first | damaged:
+            first |= damaged
+        for group in await self._survey.predecessors_of(node, first):
             await asyncio.gather(
                 *map(self._wait_until_queued, {*change.among(group), *group.intersection(interrupted)})
             )
@@ -233,14 +241,17 @@ class RolloutScheduler:
     async def _priority(self, node: Node, interrupted: Collection[str]) -> int:
         if await self._survey.is_unhealthy(node):
             return _UNHEALTHY
-        return _INTERRUPTED if node.name in await self._half_done(interrupted) else _IN_ORDER
+        if node.name in await self._half_done(interrupted):
+            return _INTERRUPTED
+        return _DAMAGED if node.name in (await self._damaged()).nodes else _IN_ORDER
 
     async def _half_done(self, interrupted: Collection[str]) -> set[str]:
-        """Return the nodes that an earlier rollout has changed, but did not see pass all gates."""
-        return {*interrupted, *await self._unfinished_soaks(), *await self._damaged()}
+        """Return the nodes that an earlier rollout has changed, but did not finish, or on which pods are stuck."""
+        return {*interrupted, *await self._unfinished_soaks(), *(await self._damaged()).stuck}
 
-    async def _find_damaged(self) -> frozenset[str]:
-        return await (await self._probe.recovery()).find_damaged()
+    async def _find_damaged(self) -> _Damaged:
+        recovery = await self._probe.recovery()
+        return _Damaged(await recovery.find_damaged(), recovery.stuck)
 
     async def _wait_for_peers(self, node: Node, change: NodeChange, last: Collection[str]) -> None:
         """Let the earlier nodes of the group queue first. This is limited, because they may need this Pulumi step."""

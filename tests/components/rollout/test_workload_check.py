@@ -2,7 +2,6 @@
 
 import asyncio
 from functools import partial
-from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
@@ -11,9 +10,9 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
+from tests.components.rollout.workload_updates import errors_of, has_changed, reboot
 from tests.lifecycle.node.outages import NEW_VERSION, run
 from tests.lifecycle.node.workloads import POOL, join_again
 from tests.memory_cluster.calls import ALWAYS
@@ -22,12 +21,6 @@ pytestmark = pytest.mark.slow
 
 SYSCTL = "machine: {sysctls: {vm.swappiness: '11'}}"
 LABEL = "machine: {nodeLabels: {pool: web}}"
-
-
-async def reboot(stack, *names):
-    memory = stack.memory
-    wait_options = memory.wait_options(timeout=stack.topology.rollout.timeout)
-    await RollingReboot(stack.topology, stack.state.nodes, memory.credentials, wait_options).run(names, AsyncMock())
 
 
 async def upgrade_and_apply(stack, name):
@@ -61,14 +54,6 @@ def deploy(stack, workers=2, kind="Deployment", **options):
 def break_with_change(memory, name):
     for call in (f"ApplyConfiguration {name}", f"cordon {name}"):
         memory.after(call, lambda: memory.workloads.broken.update({name: "no network"}), times=ALWAYS)
-
-
-def has_changed(memory, name):
-    return any(step.endswith(f" {name}") and not step.startswith(("annotate", "Pull")) for step in memory.changes)
-
-
-async def errors_of(*steps):
-    return [str(result) for result in await asyncio.gather(*steps, return_exceptions=True) if result]
 
 
 @pytest.mark.parametrize("path", PATHS)

@@ -74,3 +74,49 @@ async def test_one_node_costs_the_same_in_any_cluster(memory, pods):
     assert len(memory.calls) <= 240
     assert cluster.served_pods == 2 * 100 + 2 * 55 * _SMALL
     assert peak < 10e6
+
+
+class ManyNodes:
+    """Every Node has 250 pods: five of DaemonSets, and 49 each of five Deployments that it shares with four others."""
+
+    def __init__(self, memory, workers):
+        self._names = [worker.name for worker in memory.populate(1, workers).workers]
+        memory.handlers["GET /api/v1/pods"] = memory.handlers["GET /api/v1/namespaces/default/pods"] = self._list
+        status = {"replicas": 245, "readyReplicas": 245}
+        for resource, app, count in (("daemonsets", "agent", 5), ("deployments", "shop", workers)):
+            for name in (f"{app}{number}" for number in range(count)):
+                spec = {"replicas": 245, "selector": {"matchLabels": {"app": name}}}
+                metadata = {"name": f"{name}-hash" if app == "agent" else name, "namespace": "default"}
+                memory.kubernetes.add(resource, {"metadata": metadata, "spec": spec, "status": status})
+
+    def _list(self, _, request):
+        query = request.url.params
+        if app := query.get("labelSelector", "").removeprefix("app="):
+            pods = [_pod(app, node, node, "DaemonSet") for node in self._names]
+        else:
+            node = query["fieldSelector"].removeprefix("spec.nodeName=")
+            first = self._names.index(node) // 5 * 5
+            pods = [_pod(f"agent{number}", node, node, "DaemonSet") for number in range(5)]
+            pods += [_pod(f"shop{first + number % 5}", node, f"{node}-{number}") for number in range(245)]
+        for pod in pods:
+            del pod["metadata"]["annotations"]
+        return {"items": pods}
+
+
+@pytest.mark.parametrize("workers", [15, pytest.param(200, marks=pytest.mark.exhaustive)])
+async def test_last_node_costs_the_same_as_the_second(empty_memory, workers):
+    memory = empty_memory
+    memory.max_calls = 20_000
+    ManyNodes(memory, workers)
+    gate, requests = new_gate(memory), []
+    for worker in memory.workers:
+        memory.calls.clear()
+        await gate.wait_for_damaged(worker, REBOOT)
+        await gate.record(worker, REBOOT)
+        await gate.wait(worker)
+        requests.append(len(memory.calls))
+    memory.calls.clear()
+    await gate.finish(gate.changed)
+    print(f"{workers} nodes: {requests[0]}, {requests[1]} to {requests[-1]}, and {len(memory.calls)} at the end")  # noqa: T201
+    assert set(requests[1:]) == {requests[1]}
+    assert len(memory.calls) < requests[1]

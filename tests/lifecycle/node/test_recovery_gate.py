@@ -69,6 +69,14 @@ async def test_wait_ends_when_a_slow_pod_is_ready(memory):
     assert 30 <= await change(memory, evict, timeout=60) < 36
 
 
+@pytest.mark.parametrize(("kind", "replicas"), [("Deployment", 2), ("Deployment", 24), ("DaemonSet", 2)])
+async def test_pod_counts_after_its_min_ready_seconds_even_if_they_exceed_the_timeout(memory, kind, replicas):
+    add_shop(memory, kind, replicas=replicas, one_per_node=False)["spec"]["minReadySeconds"] = 30
+    memory.clock.advance(60)
+    assert await change(memory) == 0
+    assert 30 <= await change(memory, evict, reboot, timeout=10) < 36
+
+
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
 @pytest.mark.parametrize("effect", [reboot, break_network])
 async def test_pod_that_is_only_reported_as_ready_does_not_count(memory, kind, effect):
@@ -300,6 +308,30 @@ async def test_disabled_or_skipped_check_makes_no_request(memory, monkeypatch):
     monkeypatch.setenv(SKIP, "1")
     await change(memory, break_network)
     assert memory.calls == []
+
+
+async def test_second_look_that_gets_no_answer_has_not_passed(memory):
+    add_shop(memory)
+    gate = new_gate(memory)
+    await gate.record(memory["w1"].ref, REBOOT)
+    await gate.wait(memory["w1"].ref)
+    memory.fail("list deployments", HttpError(500))
+    with pytest.raises(NotReady, match="Kubernetes to list the workloads of the changed nodes"):
+        await gate.wait_for_damaged(memory["w2"].ref, REBOOT)
+
+
+@pytest.mark.parametrize("has_joined", [True, False])
+async def test_pod_that_a_replacement_has_cost_is_not_held_against_an_earlier_node(memory, has_joined):
+    add_shop(memory)
+    gate = new_gate(memory)
+    await gate.record(memory["w1"].ref, REBOOT)
+    await gate.wait(memory["w1"].ref)
+    memory.workloads.label("w2")
+    evict(memory, "w2")
+    if has_joined:
+        gate.expect(memory["w2"].ref)
+    await gate.review()
+    assert await gate.knows_damage() is not has_joined
 
 
 async def test_killed_wait_blocks_the_next_node_until_the_suggested_command(memory):

@@ -51,6 +51,13 @@ async def test_kubelet_upgrade_stops_and_its_revert_begins_with_the_damaged_node
     assert all(OLD in machine.config for machine in memory.machines.values())
 
 
+async def test_kubelet_upgrade_fails_for_a_pod_that_crashes_during_the_last_node(memory, kubelets):
+    memory.clear_hooks()
+    memory.after("ApplyConfiguration w3", lambda: memory.workloads.broken.update(w1="no network"))
+    with pytest.raises(OperationError, match="DaemonSet default/agent to have a ready pod on w1"):
+        await kubelets(NEW)
+
+
 async def test_rolling_restart_stops_and_so_does_its_repetition(memory):
     add_shop(memory)
     changed = []

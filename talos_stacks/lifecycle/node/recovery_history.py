@@ -1,0 +1,73 @@
+"""Which nodes a rollout has changed. Each record stores them, so that a later run can tell a revert from a repetition.
+
+A repetition gives the change to nodes that did not have it. A revert or a correction returns to the nodes that did,
+with the same kind of step. A record therefore lets exactly those steps pass while its workloads are missing.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.health.workload.baseline import Baseline
+from talos_stacks.health.workload.shortfalls import Shortfall
+from talos_stacks.lifecycle.node.recovery_record import EARLIER, UNPLANNED, RecoveryRecord, TakenStep
+
+
+class History:
+    """The steps of this operation, and those of the earlier ones whose records it has read."""
+
+    def __init__(self) -> None:
+        self._begun: dict[str, frozenset[TakenStep]] = {}
+        self._passed: set[TakenStep] = set()
+        self._earlier: set[TakenStep] = set()
+        self._earlier_damage: set[tuple[Reference, str]] = set()
+
+    @property
+    def names(self) -> Collection[str]:
+        """The nodes whose change this operation has begun."""
+        return self._begun.keys()
+
+    def inherit(self, record: RecoveryRecord) -> None:
+        """Note the steps in the record of an earlier run, and the workloads that it lacks."""
+        self._earlier |= record.steps
+        self._earlier_damage.update(_identify(record, baseline) for baseline in record.baselines)
+
+    def begin(self, name: str, node_name: str, kinds: Collection[str]) -> frozenset[TakenStep]:
+        """Return the steps that a node is about to take."""
+        self._begun[name] = frozenset(TakenStep(name, node_name, kind) for kind in kinds or [UNPLANNED])
+        return self._begun[name]
+
+    def complete(self, name: str) -> None:
+        """Note that a node has taken its steps, and is healthy."""
+        self._passed |= self._begun.get(name, frozenset())
+
+    def has_passed(self, name: str) -> bool:
+        """Return whether a node was healthy after its last step in this operation."""
+        return name in self._begun and self._begun[name] <= self._passed
+
+    def added_to(self, record: RecoveryRecord, shortfalls: Sequence[Shortfall] | None = None) -> RecoveryRecord:
+        """Return a record with the steps of all nodes. ``shortfalls`` is None if the change may have done any harm.
+
+        If this operation does harm of its own, the earlier steps lose their kinds. Its repetition would otherwise pass
+        for their revert.
+        """
+        is_harmless = shortfalls is not None and all(
+            _identify(record, item.baseline) in self._earlier_damage or self.awaits_revert(item) for item in shortfalls
+        )
+        earlier = self._earlier if is_harmless else {step._replace(kind=EARLIER) for step in self._earlier}
+        own = {step for step in record.steps if step.name == record.name}
+        return replace(record, steps=frozenset(earlier | self._passed | own))
+
+    def awaits_revert(self, shortfall: Shortfall) -> bool:
+        """Return whether all missing pods are on nodes that an earlier run has changed, and this one has not."""
+        waiting = {step.node_name for step in self._earlier if step.name not in self._begun}
+        return bool(shortfall.nodes) and shortfall.nodes <= waiting
+
+    def is_on_changed_node(self, shortfall: Shortfall, besides: str = "") -> bool:
+        """Return whether a missing pod is on a node that this operation has changed."""
+        steps = (step for name, own in self._begun.items() if name != besides for step in own)
+        return any(step.node_name in shortfall.nodes for step in steps)
+
+
+def _identify(record: RecoveryRecord, baseline: Baseline) -> tuple[Reference, str]:
+    return baseline.controller, record.name if baseline.is_per_node else ""
