@@ -16,6 +16,8 @@ _VALUE = re.compile(r"""(?:[&!]\S*\s+)*(?:(["'])(?P<quoted>.*)\1|(?P<other>.*\S)
 """The source of a scalar. Its anchor, its tag and its quotes are not part of the value."""
 _COMMENT = re.compile(r"#[ \t]*(\S[^\r\n]*(?:\r?\n[ \t]*#[^\r\n]*)*)")
 """Consecutive comment lines, which can hold a whole Secret that is commented out."""
+_REFERRING_FLAG = re.compile(r"--[\w-]+-(?:name|namespace|file|path|dir)=[\w./$()-]+(?!\S)")
+"""A flag such as --secret-name=ca or --token-file=/run/token, which only says where a secret is."""
 _PUBLIC_KEYS = ("caBundle",)
 """The keys whose values are encoded like secrets, but are public."""
 
@@ -83,7 +85,9 @@ class _Finder:
             return True
         if kind == "CustomResourceDefinition" or label in _PUBLIC_KEYS:  # a schema only describes credentials
             return False
-        return manifest_looks_secret(f"{label}: {without_certificates(value)}")
+        text = _REFERRING_FLAG.sub("", without_certificates(value))
+        # Without the quote, a password that starts with a bracket would count as a nested section.
+        return bool(text.strip()) and (manifest_looks_secret(text) or manifest_looks_secret(f'{label}: "{text}'))
 
     def span_of(self, node: Node, words: tuple[str, ...]) -> SecretSpan:
         """Return where the value of a scalar is written."""

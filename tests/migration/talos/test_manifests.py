@@ -6,7 +6,10 @@ from subprocess import CompletedProcess
 
 import pytest
 
+from talos_stacks.cli.commands.import_ import final_check
+from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
 from talos_stacks.simulator.lab.secret_formats import formatted_secrets
@@ -14,6 +17,8 @@ from tests.documents import document
 from tests.migration.talos.clusters import ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.imported import import_example
 from tests.projects import read_files
+
+pytestmark = pytest.mark.slow
 
 FILE = "patches/manifests/prod-cni.yaml"
 ACCOUNT = "apiVersion: v1\nkind: ServiceAccount\nmetadata:\n  name: agent\nautomountServiceAccountToken: false\n"
@@ -44,8 +49,9 @@ def older_with_manifest(text: str, **options) -> ExampleCluster:
         f"{ACCOUNT}---\n{ACCOUNT}".replace("\n", "\r\n", 3),
         kubernetes_object("ConfigMap", f"data:\n  rule: '{{{{ $labels.pod }}}}'\n  ca: {json.dumps(CERTIFICATE)}\n"),
         kubernetes_object("CustomResourceDefinition", "spec: {description: 'for example, password: admin'}\n"),
+        kubernetes_object("Pod", "spec: {args: [--ca-secret-name=ca, --token-file=/run/token]}\n"),
     ],
-    ids=["no last newline", "blank lines", "mixed line endings", "braces and a certificate", "schema"],
+    ids=["no last newline", "blank lines", "mixed line endings", "braces and a certificate", "schema", "flags"],
 )
 def test_public_manifest_becomes_a_file_with_the_same_bytes(text, tmp_path):
     result = import_example(with_manifest(text), tmp_path).result
@@ -62,6 +68,7 @@ def test_only_the_secrets_of_a_manifest_are_encrypted(tmp_path):
         )]}) + "\n",
         kubernetes_object("Pod", "spec:\n  env:\n    - name: DB_PASSWORD\n      value: hush-f\n"),
         kubernetes_object("ConfigMap", "data:\n  url: https://me:hush@example.net\n  a: b # token: hush-g\n"),
+        kubernetes_object("ConfigMap", "data: {password: '[hush', upsmon.conf: MONITOR ups 1 me hush primary}\n"),
         kubernetes_object("ConfigMap", "data: {motto: say hush-known, hush-known: a}\n"),
         "".join(f"# {line}\n" for line in SECRET.splitlines()),
     ]  # fmt: skip
@@ -131,8 +138,9 @@ def project(tmp_path, monkeypatch) -> Project:
     return Project(tmp_path, monkeypatch)
 
 
-def test_import_of_a_large_manifest_passes_check_and_can_be_repeated(project):
-    large = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * 70_000}}}\r\n")
+@pytest.mark.parametrize("words", [10, pytest.param(70_000, marks=pytest.mark.exhaustive)])
+def test_import_of_a_manifest_passes_check_and_can_be_repeated(project, words):
+    large = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * words}}}\r\n")
     project.use(with_manifest("---\n".join([ACCOUNT, large, SECRET])))
     assert project.run_import() == 0
     assert main(["check", "--stack=prod", f"--project={project.folder}"]) == 0
@@ -145,6 +153,14 @@ def test_import_writes_nothing_if_the_secrets_exceed_the_size_limit(project, cap
     assert project.run_import() == 1 and not (project.folder / "Pulumi.prod.yaml").exists()
     error = " ".join(capsys.readouterr().err.split())
     assert "its largest values: loginBig (131." in error and "remove loginBig" in error and "hush" not in error
+
+
+def test_advice_for_a_large_manifest_that_the_source_encrypts_names_the_option(project, monkeypatch):
+    monkeypatch.setattr("talos_stacks.limits.CONFIG_BYTES", 1024)
+    text = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * 10_000}}}\n")
+    imported = import_example(with_manifest(text), project.folder.parent / "other", {"cni.sops.yaml": text}).result
+    with pytest.raises(CliError, match=r"pass --plaintext 'cni\.sops\.yaml'"):
+        final_check.check_before_writing("prod", imported, project.folder, SourceSecrets([("cni.sops.yaml", text)]))
 
 
 def test_repeated_import_fails_while_the_stack_file_has_an_oversized_secret_of_an_earlier_one(project, capsys):

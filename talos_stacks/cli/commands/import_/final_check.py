@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from talos_stacks import limits
 from talos_stacks.cli.commands.check import check_stack
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
@@ -14,7 +15,6 @@ from talos_stacks.cli.project.projectfile import FILE as PROJECT_FILE
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.findings import Finding
-from talos_stacks.limits import CONFIG_BYTES
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
@@ -66,7 +66,7 @@ def _config_lines(secrets: Mapping[str, str]) -> str:
 
 def _advice_on_size(secrets: Mapping[str, str], source: SourceSecrets) -> list[str]:
     """Say how to change the source if the secrets take most of the room, because there is no stack to correct yet."""
-    if sum(map(len, secrets.values())) < CONFIG_BYTES // 2:
+    if sum(map(len, secrets.values())) < limits.CONFIG_BYTES // 2:
         return []
     name = max(secrets, key=lambda key: len(secrets[key]))
     if origin := source.name_of(secrets[name]):
