@@ -141,7 +141,7 @@ def project(tmp_path, monkeypatch) -> Project:
 @pytest.mark.parametrize("words", [10, pytest.param(70_000, marks=pytest.mark.exhaustive)])
 def test_import_of_a_manifest_passes_check_and_can_be_repeated(project, words):
     large = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * words}}}\r\n")
-    project.use(with_manifest("---\n".join([ACCOUNT, large, SECRET])))
+    project.use(older_with_manifest("---\n".join([ACCOUNT, large, SECRET])))
     assert project.run_import() == 0
     assert main(["check", "--stack=prod", f"--project={project.folder}"]) == 0
     files = read_files(project.folder)
