@@ -103,6 +103,7 @@ durations: setup ## print the slowest test files of the JUnit reports in out/
 .PHONY: mutations
 mutations: setup $(if $(TESTS),,protoc $(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/health]
 	@$(BIN)/python -m tests.mutations --workers $(WORKERS) $(if $(MODULE),--module $(MODULE)) $(if $(TESTS),--tests $(TESTS)) \
+		$(if $(OPERATORS),--operators $(OPERATORS)) \
 		$(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(BUDGET),--budget $(BUDGET)) $(if $(filter yes,$(RESUME)),--resume)
 
 .PHONY: test-real

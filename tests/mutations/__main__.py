@@ -14,6 +14,7 @@ from cosmic_ray.work_item import WorkItem, WorkResult
 
 from tests.checkout import ROOT
 from tests.mutations.mutants import harmless, mutants_of
+from tests.mutations.operators import OPERATORS
 from tests.mutations.reach import record_path, save_record, watch
 from tests.mutations.scope import KINDS, all_modules, modules_of
 from tests.mutations.selection import Selection
@@ -26,6 +27,9 @@ SESSION = ROOT / "out/mutations/session.sqlite"
 def parser() -> argparse.ArgumentParser:
     result = argparse.ArgumentParser(prog="python -m tests.mutations")
     result.add_argument("--module", nargs="+", type=_modules, help="paths of modules, or kinds of guards")
+    result.add_argument(
+        "--operators", nargs="+", choices=OPERATORS, default=list(OPERATORS), help="the kinds of breaks"
+    )
     result.add_argument("--sample", type=_count, help="test only this many mutants")
     result.add_argument("--seed", default="0", help="selects the sample")
     result.add_argument("--tests", nargs="+", type=_test_files, help="use only the tests below these paths")
@@ -119,10 +123,11 @@ def main(arguments: Sequence[str]) -> int:
     options = parser().parse_args(arguments)
     modules = sorted(set().union(*options.module or [all_modules()]))
     files = sorted(set().union(*options.tests or [_test_files("tests/")]))
-    mutants = [mutant for module in modules for mutant in mutants_of(module)]
+    mutants = [mutant for module in modules for mutant in mutants_of(module, options.operators)]
     equivalent, wording = harmless("equivalent"), harmless("wording")
     for name in sorted({*equivalent, *wording} - {mutant.job_id for mutant in mutants}):
-        if name.partition(" ")[0] in modules:
+        module, _, operator, *_ = name.split(" ")
+        if module in modules and operator in options.operators:
             _print(f"==> tests/mutations/harmless/ lists a mutant that does not exist; remove it: {name}")
     counted = [mutant for mutant in mutants if mutant.job_id not in wording]
     _print(f"==> {len(counted)} mutants, without {len(mutants) - len(counted)} that change only a message's wording")

@@ -1,6 +1,7 @@
 """List the mutants of a module as Cosmic Ray's work items, and read which ones are harmless."""
 
 from collections import Counter
+from collections.abc import Iterable
 from pathlib import Path
 
 import yaml
@@ -12,11 +13,11 @@ from tests.mutations.operators import OPERATORS, text_of
 from tests.mutations.reach import line_names
 
 
-def mutants_of(module: str) -> list[WorkItem]:
+def mutants_of(module: str, operators: Iterable[str] = OPERATORS) -> list[WorkItem]:
     """Return the mutants in a module's functions. Their IDs have no line number, so they outlast other edits."""
     nodes = list(ast_nodes(get_ast_from_path(ROOT / module)))
     mutants, seen = [], Counter()
-    for operator in OPERATORS:
+    for operator in operators:
         matches = [node for node in nodes for _ in OPERATORS[operator].mutation_positions(node)]
         for occurrence, node in enumerate(matches):
             line = line_names(module).get(node.start_pos[0])

@@ -19,14 +19,14 @@ pytestmark = pytest.mark.slow
 
 MODULE = "talos_stacks/masking.py"
 TESTS = """
-from talos_stacks.masking import add_secrets, masked_line
+from talos_stacks.masking import add_secrets, mask_json
 
 def test_strong():
     add_secrets(["a-long-secret-value"])
-    assert "value" not in masked_line("a-long-secret-value", 80)
+    assert "value" not in mask_json("a-long-secret-value")
 
 def test_weak():
-    assert masked_line("public", 80) == "public"
+    assert mask_json("public") == "public"
 
 def test_broken():
     assert False
@@ -37,7 +37,7 @@ from tests.mutations.mutants import mutants_of
 from tests.mutations.selection import Candidate
 from tests.mutations.trials import Trials
 
-(mutant,) = [mutant for mutant in mutants_of("{MODULE}") if "masked_line unprotected" in mutant.job_id]
+(mutant,) = [mutant for mutant in mutants_of("{MODULE}") if "mask_json unprotected" in mutant.job_id]
 tests = [Candidate("", 0, f"test_a.py::test_{{name}}", 30, 0, frozenset()) for name in ("strong", "weak", "broken")]
 results = []
 pytest.main([], plugins=[Trials([(mutant, [[test]]) for test in tests], lambda _, result: results.append(result))])
@@ -57,6 +57,29 @@ def test_only_a_test_that_fails_because_of_the_mutant_catches_it(tmp_path):
 def test_operator_follows_its_examples(name):
     for example in OPERATORS[name].examples():
         assert mutate_code(example.pre_mutation_code, OPERATORS[name], example.occurrence) == example.post_mutation_code
+
+
+@pytest.mark.parametrize(
+    ("name", "code", "mutated"),
+    [
+        ("dropped", "PortRequest(a, b, c, d)", "PortRequest(a, b, c, *([d] if False else ()))"),
+        ("dropped", "PortRequest(a, b, c)", None),
+        ("dropped", "PortRequest(a, b, purpose=c)", None),
+        ("dropped", "PortRequest(*a, b, c, d)", None),
+        ("dropped", "report(a, b=c)", None),
+        ("unassigned", "def f(self):\n self.a = 1\n", "def f(self):\n if False: self.a = 1\n"),
+        ("unassigned", "def f(a):\n a = 1\n", "def f(a):\n if False: a = 1\n"),
+        ("unassigned", "def __init__(self):\n self.a = 1\n", None),
+        ("unassigned", "def f(b):\n if b:\n  a = 1\n else:\n  a = 2\n", None),
+        ("sign", "a += b", "a -= b"),
+        ("sign", "a = b + [c]", None),
+        ("constant", "a = True", "a = False"),
+        ("constant", "a(Kind.B, Kind.C)", "a(Kind.C, Kind.C)"),
+        ("constant", "a(Kind.B, Other.C, signal.D, signal.E)", None),
+    ],
+)
+def test_operator_breaks_only_what_would_still_run(name, code, mutated):
+    assert mutate_code(code, OPERATORS[name], 0) == mutated
 
 
 def test_dropped_secret_is_still_an_output():
