@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.snapshots.restore import prove_quorum_loss
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.topology import load
 from tests.cli.states import deployed_state
-from tests.pulumi_cli.gateways import ALL_PORTS, Cloud
+from tests.pulumi_cli.gateways import ALL_PORTS, WORKER, Cloud
 
 pytestmark = pytest.mark.slow
 
@@ -74,6 +74,12 @@ def test_command_that_may_not_open_the_ports_says_so_before_it_calls_a_node(comm
     code, _, err = run(*command.split())
     assert code == 1 and "during-up: cannot open the ports" in err and "denied" in err
     assert cloud.at_calls == [] and asyncio.run(cloud.rules()) == set()
+
+
+def test_command_opens_no_port_to_a_node_that_is_not_deployed(cloud, run):
+    cloud.deployed.remove(WORKER)
+    run("etcd", "status")
+    assert cloud.at_calls and all(ports == {40111, 50111} for ports in cloud.at_calls)
 
 
 def test_command_without_the_secrets_continues_only_if_ports_are_open(cloud, run, monkeypatch):

@@ -54,6 +54,9 @@ async def test_running_kubeadm_member_that_the_stack_lacks_is_not_called_lost(me
     for text in (str(doubt), str(blocked.value)):
         assert "`kubeadm` section" in text
         assert not any(words in text for words in ("not respond", "not up", "remove", "reset"))
+    assert [view.problem for view in (await views(memory, known)).values() if view.problem] == [
+        "it runs without a Talos API"
+    ]
 
 
 async def test_healthy_member_of_a_node_that_is_going_down_is_not_up(memory):

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import sys
+import threading
 import time
 from ipaddress import IPv4Address
 from types import SimpleNamespace
@@ -11,8 +12,8 @@ from unittest.mock import AsyncMock, Mock, call
 import pytest
 
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.internal_variables import OPEN_PORTS
-from talos_stacks.pulumi_cli import port_keeper, port_leases, recover
+from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS
+from talos_stacks.pulumi_cli import port_forwards, port_keeper, port_leases, recover
 from talos_stacks.pulumi_cli.engine import Engine
 from talos_stacks.pulumi_cli.gateway import Gateway, PortForwardError
 from talos_stacks.pulumi_cli.launcher import Launch
@@ -55,6 +56,30 @@ def test_ports_are_closed_however_pulumi_exits(cloud):
     with pytest.raises(KeyboardInterrupt):
         run("import os, signal; os.kill(os.getppid(), signal.SIGTERM); signal.pause()")
     assert asyncio.run(cloud.rules()) == set()
+
+
+def test_pulumi_is_told_that_the_ports_are_open(cloud, capfd):
+    assert run(f"import os; print(os.environ['{MANAGED_PORT_FORWARDS}'], os.environ['{OPEN_PORTS}'])") == 0
+    assert capfd.readouterr().out == "yes small\n"
+
+
+@pytest.mark.parametrize(("operation", "is_opened"), [("refresh", True), ("preview", False)])
+def test_refresh_reaches_a_node_in_maintenance_mode_and_a_preview_does_not(operation, is_opened, cloud, monkeypatch):
+    cloud.deployed.remove(WORKER)
+    reachable = set()
+    monkeypatch.setattr(PortKeeper, "keep_for", lambda *_: reachable.update(asyncio.run(cloud.reachable())))
+    assert run_with_open_ports(Launch(["true", operation], os.environ, None)) == 0
+    assert (50121 in reachable) is is_opened
+
+
+def test_keeper_can_exit_while_its_owner_still_runs(cloud, monkeypatch):
+    monkeypatch.setattr(port_keeper, "is_running", Mock(side_effect=[True, False]))
+    before = set(threading.enumerate())
+    keeper = PortKeeper(cloud.stack, PortRequest(cloud.cluster, "not-a-key", Purpose.UPDATE, [4321]), {})
+    keeper._process._thread.join()
+    blocking = [thread for thread in set(threading.enumerate()) - before if not thread.daemon]
+    keeper._process.communicate()
+    assert blocking == [] and asyncio.run(cloud.rules()) == set()
 
 
 def test_ports_are_closed_when_their_command_is_killed(cloud):
@@ -180,6 +205,14 @@ async def test_lease_is_renewed_early_enough_for_a_clock_that_is_five_minutes_ah
     assert await cloud.reachable() == ALL_PORTS
 
 
+async def test_lease_that_is_still_valid_is_kept_when_the_clock_is_set_back(cloud, monkeypatch):
+    update = await cloud.opened(Purpose.UPDATE)
+    rules = await cloud.rules()
+    set_clock_ahead(monkeypatch, -5)
+    await update._hold(update._lease_kind)
+    assert await cloud.rules() == rules
+
+
 async def test_recovery_closes_the_ports_of_a_killed_update_but_not_those_of_a_running_command(cloud, monkeypatch):
     await cloud.opened(Purpose.UPDATE)
     assert await cloud.user(Purpose.REPAIR).close_leftovers() == len(ALL_PORTS) and await cloud.rules() == set()
@@ -231,6 +264,13 @@ async def test_preview_waits_for_the_ports_of_the_deployed_nodes_and_opens_no_ot
     cloud.deployed.remove(WORKER)
     await cloud.opened(Purpose.PREVIEW)
     assert await cloud.reachable() == {40111, 50111} and Gateway._is_in_maintenance.await_count == 1
+
+
+@pytest.mark.parametrize("is_unfinished", [True, False])
+async def test_update_waits_for_its_ports_only_if_it_looks_for_earlier_work(is_unfinished, cloud, monkeypatch):
+    monkeypatch.setattr(port_forwards, "needs_nodes_for_preview", lambda _: is_unfinished)
+    await cloud.opened(Purpose.UPDATE)
+    assert Gateway._is_in_maintenance.called is is_unfinished
 
 
 def test_nested_block_uses_the_ports_of_the_outer_one(cloud, capfd):

@@ -4,7 +4,12 @@ import json
 
 import pytest
 
-from talos_stacks.clients.kubernetes.rollouts import has_rolling_update, pending_reason, read_pending_reason
+from talos_stacks.clients.kubernetes.rollouts import (
+    count_unavailable_nodes,
+    has_rolling_update,
+    pending_reason,
+    read_pending_reason,
+)
 from tests.clients.kubernetes.store import Store
 from tests.contract.rollouts import RECORDING
 from tests.contract.rollouts.scenarios import HEALTHY, WITH_DEAD_NODE
@@ -53,6 +58,33 @@ def test_unchanged_workload_does_not_have_to_be_available(name):
 @pytest.mark.parametrize(("name", "is_advised"), [("statefulset-reverted", True), ("deployment-broken", False)])
 def test_reverted_statefulset_advises_deleting_the_pod_that_it_does_not_replace(name, is_advised):
     assert ("delete that pod" in reason(history(name)[-1])) is is_advised
+
+
+def test_statefulset_whose_pods_are_all_ready_gets_no_advice():
+    assert "0 of 3 pods are updated" in map(reason, history("statefulset"))
+
+
+def test_deployment_has_one_replica_by_default():
+    assert reason(history("deployment-recreated-broken")[-1] | {"spec": {}}) == "0 of 1 pods are available"
+
+
+@pytest.mark.parametrize("spec", [{"paused": True}, {"updateStrategy": {"type": "OnDelete"}}])
+def test_workload_that_replaces_no_pod_by_itself_is_not_awaited(spec):
+    assert not has_rolling_update({"kind": "Deployment" if "paused" in spec else "DaemonSet", "spec": spec})
+
+
+async def test_cordoned_node_is_unavailable():
+    store, status = Store(), {"conditions": [{"type": "Ready", "status": "True"}]}
+    for name in ("w1", "w2", "w3"):
+        store.put(f"/api/v1/nodes/{name}", "Node", spec={"unschedulable": name == "w3"}, status=status)
+    async with store.client() as client:
+        assert await count_unavailable_nodes(client) == 1
+
+
+async def test_pod_that_the_scheduler_has_not_seen_yet_is_not_stranded(monkeypatch):
+    pods = [pod | {"spec": {}, "status": {"phase": "Pending"}} for pod in RECORDED["dead-statefulset-broken"]["pods"]]
+    monkeypatch.setitem(RECORDED["dead-statefulset-broken"], "pods", pods)
+    assert await read_with_dead_node("dead-statefulset-broken")
 
 
 @pytest.mark.parametrize("name", ["dead-deployment", "dead-daemonset-of-one", "dead-statefulset"])

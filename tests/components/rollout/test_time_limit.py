@@ -220,3 +220,70 @@ async def test_kubernetes_upgrade_is_asked_to_pause_and_does_not_begin_late(prob
     assert not is_pause_requested(CREDENTIALS)
     with pytest.raises(TimeLimitReached):
         await hook(None)
+
+
+async def pass_kubernetes(update, monkeypatch):
+    """Let the Kubernetes upgrade begin before the deadline."""
+    monkeypatch.setattr(time_limit.TimeLimit, "_pause_kubernetes_when_due", AsyncMock())
+    monkeypatch.setattr(time_limit, "at_end_of_run", lambda _: None)
+    await settle()
+    (hook,) = update.rollout.time_limit.kubernetes_gates().before_update
+    await hook(None)
+
+
+def upgrading_kubernetes(probe):
+    update = Update(probe, {CP1: StepKind.KUBERNETES})
+    update.rollout.planner.changes_kubernetes.return_value = True
+    return update
+
+
+@pytest.mark.parametrize(
+    ("earlier", "last_step"), [("nothing", "releases"), ("Kubernetes upgrade", "applies"), ("erasure", "applies")]
+)
+async def test_stop_waits_for_a_config_unless_it_follows_the_kubernetes_upgrade(probe, monkeypatch, earlier, last_step):
+    update = upgrading_kubernetes(probe)
+    steps = {kind: update.pending(kind, "a1") for kind in ("releases", "applies")}
+    if earlier == "Kubernetes upgrade":
+        await pass_kubernetes(update, monkeypatch)
+    if earlier == "erasure":
+        await update.rollout.time_limit.before_replacement(update.topology.node("a1"), is_gone=False)
+    await update.begin("a1", StepKind.JOIN if earlier == "erasure" else StepKind.UPGRADE)
+    await update.finish("a1")
+    update.deadline.has_passed = True
+    late = update.begin("a2")
+    assert await is_waiting(late)
+    steps[last_step].set()
+    assert not await is_waiting(late)
+    assert isinstance(late.exception(), TimeLimitReached)
+
+
+async def test_node_from_before_the_kubernetes_upgrade_does_not_begin_again_after_the_deadline(probe, monkeypatch):
+    update = upgrading_kubernetes(probe)
+    await update.begin("a1")
+    await update.finish("a1")
+    await pass_kubernetes(update, monkeypatch)
+    update.deadline.has_passed = True
+    with pytest.raises(TimeLimitReached, match="stopped before the remaining steps of a1;"):
+        await update.begin("a1", StepKind.MACHINE)
+    assert update.changed == ["a1"]
+
+
+async def test_not_even_a_control_plane_joins_once_the_update_has_stopped(probe):
+    update = Update(probe, new=[CP3])
+    join = NodeOperation(update.topology.node(CP3), StepKind.JOIN)
+    update.deadline.has_passed = True
+    assert update.rollout.time_limit.may_begin(join)
+    with pytest.raises(TimeLimitReached):
+        await update.begin("a1")
+    assert not update.rollout.time_limit.may_begin(join)
+
+
+async def test_replacement_that_has_begun_is_not_stopped_after_its_node_has_rejoined(probe):
+    update = Update(probe)
+    limit, node = update.rollout.time_limit, update.topology.node("a1")
+    await limit.before_replacement(node, is_gone=False)
+    await update.begin("a1", StepKind.JOIN)
+    await update.finish("a1")
+    update.deadline.has_passed = True
+    await limit.before_replacement(node, is_gone=False)
+    assert not limit.has_stopped

@@ -55,6 +55,13 @@ async def test_node_that_stays_silent_may_still_have_data(memory, silent, has_le
     assert ("quorum" in str(error.value)) is not has_leader
 
 
+async def test_node_without_an_etcd_service_may_still_have_data(memory):
+    power_off(memory, "cp2", "cp3")
+    memory["cp1"].services["etcd"] = None
+    with pytest.raises(SnapshotError, match="cp1: the node has no etcd service yet"):
+        await prove(memory, "cp2", "cp3")
+
+
 async def test_lost_node_must_not_respond(memory):
     memory["cp2"].stop_etcd()
     memory["cp3"].stop_etcd()

@@ -1,0 +1,29 @@
+"""A copy of a member's database file is stored only if it has every page that its header counts."""
+
+import pytest
+
+from talos_stacks.clients.talos import Client
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.copy import copy_database
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from tests.lifecycle.snapshots.files import cluster_snapshot
+
+DATABASE = cluster_snapshot([])[:-32]
+
+
+async def test_copy_that_lacks_one_byte_is_not_stored(memory, monkeypatch, tmp_path):
+    async def copy(database):
+        async def download(*_):
+            yield database
+
+        monkeypatch.setattr(Client, "download", download)
+        recipients = [keys.recipient_of(keys.new_identity())]
+        arguments = (memory.control_planes[0], memory.credentials, SnapshotStorage(".", tmp_path), recipients)
+        await copy_database(*arguments, wait_options=memory.wait_options(), name="copy")
+
+    with pytest.raises(SnapshotError, match="truncated"):
+        await copy(DATABASE[:-1])
+    assert list(tmp_path.iterdir()) == []
+    await copy(DATABASE)
+    assert len(list(tmp_path.iterdir())) == 1
