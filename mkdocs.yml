@@ -63,6 +63,7 @@ nav:
       - how-to/rollout-order.md
       - how-to/etcd.md
       - how-to/state.md
+      - how-to/second-environment.md
       - how-to/many-clusters.md
       - how-to/ci.md
       - how-to/update.md

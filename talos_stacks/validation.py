@@ -1,6 +1,7 @@
 """The validation that `talos-stacks check` and the Pulumi program share. It needs no state and no network."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,6 +12,8 @@ from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_war
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.project.key_readers import reads_data_key
 from talos_stacks.restricted_secrets import credential_warnings
+from talos_stacks.topology import Topology, TopologyError, load, stackfile
+from talos_stacks.topology.claims import duplicate_claims
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
 
@@ -26,14 +29,17 @@ class Validation:
     secrets_source: SecretsSource | None = None
 
 
-def validate_stack(raw_cluster: object, project: Path, secrets: Mapping[str, str | None]) -> Validation:
+def validate_stack(
+    raw_cluster: object, project: Path, secrets: Mapping[str, str | None], *, stack: str = ""
+) -> Validation:
     """Validate a stack file's ``cluster`` value, its patches and the other files that it names in ``project``.
 
     ``secrets`` holds the stack's secrets by key. A value is None if it is set but unreadable without the passphrase.
+    ``stack`` is the stack's name, which selects its own patches.
     """
     certain, doubtful = _misplaced_in_data(raw_cluster, project)
     try:
-        plan, errors = make_plan(raw_cluster, patches=project / "patches"), list[Finding]()
+        plan, errors = make_plan(raw_cluster, patches=project / "patches", stack=stack), list[Finding]()
     except PlanError as error:
         if error.plan is None:
             return Validation(None, with_misplaced([*certain, *doubtful], error.findings))
@@ -48,6 +54,19 @@ def validate_stack(raw_cluster: object, project: Path, secrets: Mapping[str, str
     warnings += credential_warnings(plan)
     warnings += missing_argument_warnings(plan, project)
     return Validation(plan, with_misplaced(certain, errors), tuple(warnings), source)
+
+
+def find_conflicts(topology: Topology, project: Path) -> Iterator[Finding]:
+    """Report what a stack of the project shares with its other stacks. Those with an invalid file are left out."""
+    names = stackfile.names(project)
+    if topology.stack not in names:  # its program may take the topology from any of the files
+        return
+    for name in names:
+        if name == topology.stack:
+            continue
+        with suppress(stackfile.StackFileError, TopologyError):
+            for cluster in stackfile.read_clusters(name, project):
+                yield from duplicate_claims(topology, load(cluster.values, stack=name))
 
 
 def _misplaced_in_data(raw_cluster: object, project: Path) -> tuple[list[Misplaced], list[Misplaced]]:

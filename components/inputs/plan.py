@@ -154,7 +154,7 @@ def prepare(
     file = read_stack_file()
     bind_program(file)
     raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
-    validation = validate_stack(raw, project_folder(), _validated_secrets(config))
+    validation = validate_stack(raw, project_folder(), _validated_secrets(config), stack=pulumi.get_stack())
     rendered, errors = (
         validation.plan,
         list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),
@@ -197,7 +197,8 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
     reject_newer_project()
     patches = project_folder() / "patches"
     try:
-        rendered = make_plan(topology, patches=patches, inline_secrets=True)  # only a Cluster can create the Secrets
+        # Only a Cluster can create the Secrets.
+        rendered = make_plan(topology, patches=patches, inline_secrets=True, stack=pulumi.get_stack())
     except PlanError as error:
         missing = missing_secrets(config, error.plan.secrets) if error.plan else ()
         raise validation_error([*error.findings, *missing]) from None

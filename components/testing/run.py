@@ -23,6 +23,7 @@ from ..nodes.proxmox import queries as proxmox_queries
 from ..outputs import unknown
 from ..relay.recovery import Recovery
 from ..runtime.registry import current_program
+from ..update import new_cluster
 from .engine import Monitor, run_in_monitor
 from .mocks import ClusterMocks, plain
 from .project import PLACEHOLDER, MockedProject, run_main
@@ -114,6 +115,7 @@ def _without_environment() -> Iterator[None]:
         patch.object(proxmox_queries, "_read_token", AsyncMock(return_value=None)),
         patch.object(firewall_lockout, "source_address", return_value=None),
         patch.object(imported_pki, "_find_cluster", AsyncMock(return_value=None)),
+        patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
         patch.object(Recovery, "check", AsyncMock()),
         patch.object(unknown, "_unknown", lambda value: value),  # No update follows, so the mocked values are final.
         patch.object(standard_program, "tune_process"),

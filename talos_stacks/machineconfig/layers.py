@@ -1,4 +1,4 @@
-"""The layers of patches/, in merge order: all, machine type, role, zone, platform, node. Also checks the layout."""
+"""The layers of patches/, in merge order: all, machine type, role, zone, platform, stack, node. Checks the layout."""
 
 import os
 import re
@@ -17,10 +17,10 @@ from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 
 MANIFESTS = "manifests"
-_TOP_FOLDERS = ("all", "controlplane", "worker", "role", "zone", "platform", "node", MANIFESTS)
-ANY_ROLE_FOLDERS = ("all", "zone", "platform")
+_TOP_FOLDERS = ("all", "controlplane", "worker", "role", "zone", "platform", "stack", "node", MANIFESTS)
+ANY_ROLE_FOLDERS = ("all", "zone", "platform", "stack")
 """The layers that reach a worker, if not today then as soon as there is one."""
-_LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
+_LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/, stack/<stack>/ or node/<name>/"
 _PATCH_NAME = re.compile(r"[0-9]{2}-[a-z0-9]+(?:-[a-z0-9]+)*\.yaml(?:\.j2)?")
 _PATCH_NAME_HINT = (
     "name it NN-name.yaml or NN-name.yaml.j2, such as 80-sysctls.yaml; built-in patches have numbers below 70"
@@ -47,7 +47,8 @@ def has_import_name(cluster: str, file: str) -> bool:
 def layer_folders(topology: Topology, node: Node) -> tuple[str, ...]:
     """Return the folders that apply to a node, from general to specific. A later patch wins."""
     zone = (f"zone/{node.zone}",) if node.zone else ()
-    specific = (f"platform/{topology.platform.kind}", f"node/{node.name}")
+    stack = (f"stack/{topology.stack}",) if topology.stack else ()
+    specific = (f"platform/{topology.platform.kind}", *stack, f"node/{node.name}")
     return ("all", node.machine_type, f"role/{node.role}", *zone, *specific)
 
 
@@ -81,7 +82,14 @@ def check_folder(root: Path, folder: str) -> Iterator[Finding]:
 
 def check_root(root: Path) -> Iterator[Finding]:
     """Report folders that are not a layer, and files outside of the layers."""
-    subfolders = {"": _TOP_FOLDERS, "role": None, "platform": tuple(PLATFORMS), "zone": None, "node": None}
+    subfolders = {
+        "": _TOP_FOLDERS,
+        "role": None,
+        "platform": tuple(PLATFORMS),
+        "zone": None,
+        "stack": None,
+        "node": None,
+    }
     for folder, known in subfolders.items():
         for path in _entries(root / folder):
             location = _location(root, path)
@@ -106,10 +114,19 @@ def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator
     pending = [node for topology in topologies if topology.migration for node in topology.migration.later]
     nodes = {node.name for topology in topologies for node in topology.nodes}.union(node.name for node in pending)
     for folder, known in (("role", roles), ("zone", zones), ("node", nodes)):
-        for path in _entries(root / folder):
-            if not _access_error(root, path) and path.is_dir() and path.name not in known:
-                hint = f"{_rename_hint(path.name, known)}, or remove it" if known else "remove it"
-                yield Finding(_location(root, path), f"no stack has a {folder} called {path.name}", hint)
+        yield from _unknown_folders(root, folder, known, f"no stack has a {folder} called")
+
+
+def check_stack_folders(root: Path, stacks: Collection[str]) -> Iterator[Finding]:
+    """Report folders for a stack that is not one of ``stacks``, as after a rename or a typo."""
+    return _unknown_folders(root, "stack", stacks, "no stack with a cluster is called")
+
+
+def _unknown_folders(root: Path, folder: str, known: Collection[str], problem: str) -> Iterator[Finding]:
+    for path in _entries(root / folder):
+        if not _access_error(root, path) and path.is_dir() and path.name not in known:
+            hint = f"{_rename_hint(path.name, known)}, or remove it" if known else "remove it"
+            yield Finding(_location(root, path), f"{problem} {path.name}", hint)
 
 
 def check_copied_nodes(root: Path, topology: Topology, others: Iterable[Topology]) -> Iterator[Finding]:

@@ -1,14 +1,22 @@
-"""Find patch folders that were left behind when a role, zone or node was renamed, or a stack was copied."""
+"""Find patch folders that were left behind when a role, zone, stack or node was renamed, or a stack was copied."""
 
 from pathlib import Path
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.layers import check_copied_nodes, check_folder_names
+from talos_stacks.machineconfig.layers import check_copied_nodes, check_folder_names, check_stack_folders
 from talos_stacks.topology import Topology, TopologyError, load, stackfile
 
 
 def find_orphaned_patches(topology: Topology, project: Path) -> tuple[Finding, ...]:
-    """Return the orphaned folders while checking a single stack, or nothing if another stack file is unreadable.
+    """Return the orphaned folders while checking a single stack."""
+    stacks = stackfile.names(project)
+    # A program whose stack has no file may have other stacks without one, so none of their folders is an orphan.
+    of_stacks = check_stack_folders(project / "patches", stacks) if topology.stack in stacks else ()
+    return (*of_stacks, *_find_unused_by_nodes(topology, project))
+
+
+def _find_unused_by_nodes(topology: Topology, project: Path) -> tuple[Finding, ...]:
+    """Return the orphaned folders of roles, zones and nodes, or nothing if another stack file is unreadable.
 
     All stacks of a project share the patches. The other stacks are read only if this one leaves a folder unused.
     """

@@ -103,13 +103,14 @@ class PlanError(FindingsError):
         self.plan = plan
 
 
-def make_plan(raw_cluster: object, *, patches: Path, inline_secrets: bool = False) -> Plan:
+def make_plan(raw_cluster: object, *, patches: Path, inline_secrets: bool = False, stack: str = "") -> Plan:
     """Load the stack file's ``cluster`` value, render its patches and check the result.
 
     ``patches`` is the project's patches/ folder, which need not exist. The plan has placeholders instead of secrets.
-    ``inline_secrets`` leaves the Kubernetes Secrets in the machine configs. Raises PlanError with every error.
+    ``inline_secrets`` leaves the Kubernetes Secrets in the machine configs. ``stack`` is the stack's name, which
+    selects patches/stack/NAME/. Raises PlanError with every error.
     """
-    return plan_from_sources(raw_cluster, Sources(patches), inline_secrets=inline_secrets)
+    return plan_from_sources(raw_cluster, Sources(patches), inline_secrets=inline_secrets, stack=stack)
 
 
 def plan_from_sources(
@@ -118,13 +119,14 @@ def plan_from_sources(
     *,
     inline_secrets: bool = False,
     before_checks: Callable[[Plan], object] | None = None,
+    stack: str = "",
 ) -> Plan:
     """Like ``make_plan``, for a given selection of patch files.
 
     ``before_checks`` gets the unchecked plan if all patches were rendered, to start work that runs beside the checks.
     """
     try:
-        topology = load(raw_cluster)
+        topology = load(raw_cluster, stack=stack)
     except TopologyError as error:
         raise PlanError(error.findings) from None
     plan, findings = _render(topology, sources, inline_secrets=inline_secrets)

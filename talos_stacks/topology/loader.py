@@ -27,12 +27,15 @@ class TopologyError(FindingsError):
     """The stack file is invalid. Holds all errors, in file order."""
 
 
-def load(raw: object) -> Topology:
+def load(raw: object, *, stack: str = "") -> Topology:
     """Validate the ``cluster`` value of a stack file and return it as a topology.
 
+    To render patches for the topology, pass the name of its ``stack``.
     Raises TopologyError with every error in the file: invalid values, unknown keys and broken rules.
     """
-    return _load(raw, is_complete=True)
+    topology = _load(raw, is_complete=True)
+    topology._stack = stack
+    return topology
 
 
 def load_for_boot(raw: object) -> Topology:

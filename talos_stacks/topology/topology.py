@@ -139,6 +139,12 @@ class Topology(Model):
     _node_paths: tuple[Path, ...] = PrivateAttr(default=())
     _written: tuple[Node, ...] = PrivateAttr(default=())
     _machine_zones: tuple[tuple[str, str], ...] = PrivateAttr(default=())
+    _stack: str = PrivateAttr(default="")
+
+    @property
+    def stack(self) -> str:
+        """The name of the Pulumi stack, which selects ``patches/stack/NAME/``. Empty if ``load`` was given none."""
+        return self._stack
 
     @property
     def warnings(self) -> tuple[Finding, ...]:

@@ -21,16 +21,19 @@ def copy(checkout: Path, name: str, **changes: str) -> None:
 def test_stacks_sharing_name_and_addresses_cause_warnings(checkout: Path, run: Run) -> None:
     copy(checkout, "lab")
     code, out, err = run("check")
-    assert (code, out) == (0, "copy: no findings\nlab: no findings\nproject: no findings, 2 warnings\n")
+    assert (code, out) == (0, "copy: no findings\nlab: no findings\nproject: no findings, 3 warnings\n")
     assert err.splitlines() == [
         "warning: project: name: lab is the cluster name in both copy and lab; give each cluster its own name",
-        "warning: project: nodes.address: 127.0.10.11 and 5 more used in both copy and lab; change one of them,"
+        "warning: project: nodes.address: 127.0.10.11 and 4 more used in both copy and lab; change one of them,"
+        " unless the networks are separate",
+        "warning: project: network.vip: 127.0.10.5 used in both copy and lab; change one of them,"
         " unless the networks are separate",
     ]
     code, out, _ = run("check", "--output", "json")
     assert [(item["stack"], item["path"]) for item in json.loads(out)["warnings"]] == [
         (None, "name"),
         (None, "nodes.address"),
+        (None, "network.vip"),
     ]
     assert run("check", "--stack", "lab")[2] == ""
 

@@ -52,6 +52,27 @@ def test_new_patch_is_checked_compared_and_explained(project: Path, run: Run) ->
     assert_documented("patch-explain", run("explain", "--stack", "lab", "lab-worker-01", "machine.sysctls")[1])
 
 
+def test_copied_stack_tries_a_patch_alone_and_promotes_it(project: Path, run: Run) -> None:
+    staging, patch = example("second-environment", "Pulumi.staging"), example("second-environment", "max-map-count")
+    prod = staging.replace("staging", "prod").replace("10.9.0.2", "10.9.0.1").replace("S2", "S1")
+    write(project, {"Pulumi.prod.yaml": prod, "Pulumi.staging.yaml": staging.replace("10.9.0.20", "10.9.0.10")})
+    assert_documented("second-shared-vip", run("check")[2])
+    write(project, {"Pulumi.staging.yaml": staging})
+    commit(project)
+
+    tried = patch.split()[1]
+    write(project, {tried: patch})
+    assert_documented("second-diff", run("diff", "--stack", "staging", "--from-rev", "HEAD")[1])
+    assert run("diff", "--stack", "prod", "--from-rev", "HEAD")[0] == 0
+    assert f"set by {tried}:5" in run("explain", "--stack", "staging", "staging-1", "machine.sysctls")[1]
+    commit(project)
+
+    (project / tried).unlink()
+    write(project, {f"patches/all/{Path(tried).name}": patch})
+    assert_documented("second-promoted", run("diff", "--stack", "staging", "--from-rev", "HEAD")[1])
+    assert "prod-1: 3 differences" in run("diff", "--stack", "prod", "--from-rev", "HEAD")[1]
+
+
 def test_waiver_accepts_the_finding(project: Path, run: Run) -> None:
     patch = 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'
     write(project, {"Pulumi.lab.yaml": lab_stack_file(CONTRACT_1_13), "patches/node/lab-worker-01/70-gpu.yaml": patch})

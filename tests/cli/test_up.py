@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import socket
 import time
 from pathlib import Path
@@ -232,18 +231,6 @@ def test_only_a_stack_that_may_have_a_gateway_is_updated_through_the_wrapper(
 def test_update_without_the_wrapper_does_not_start_plugins_that_log_secrets(checkout: Path) -> None:
     with pytest.raises(CliError, match="logflow"):
         prepare_update(read("lab", checkout), ["--stack", "lab", "--logflow"], {})
-
-
-def test_first_update_warns_of_names_and_addresses_that_another_stack_has(
-    run: Run, checkout: Path, fake_pulumi: Path
-) -> None:
-    shutil.copy(checkout / "Pulumi.lab.yaml", checkout / "Pulumi.copy.yaml")
-    (checkout / "Pulumi.broken.yaml").write_text("config: [")
-    code, out, _ = run("up", "--stack", "copy", "--yes")
-    assert code == 0 and "is the cluster name in both copy and lab" in out and "used in both copy and lab" in out
-    kubeconfig = step("same", tokens.KUBECONFIG, "kubeconfig")["oldState"]
-    (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": [kubeconfig]}}))
-    assert "both copy and lab" not in run("up", "--stack", "copy", "--yes")[1]
 
 
 def test_options_reach_the_preview_and_the_update(run: Run, updates: Updates, fake_pulumi: Path) -> None:

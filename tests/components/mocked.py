@@ -21,6 +21,7 @@ from talos_stacks.components.stack import assemble
 from talos_stacks.components.testing.engine import Monitor, run_in_monitor
 from talos_stacks.components.testing.mocks import ClusterMocks
 from talos_stacks.components.testing.mocks import plain as plain
+from talos_stacks.components.update import new_cluster
 
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig import orphaned_patches
@@ -121,6 +122,7 @@ def run_program(
         patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
         patch.object(orphaned_patches, "load_topologies", _load_examples_once),
         nullcontext() if has_endpoint else patch.object(imported_pki, "_find_cluster", AsyncMock(return_value=None)),
+        nullcontext() if has_endpoint else patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
         _without_debug_data(),
     ):
         run_in_monitor(

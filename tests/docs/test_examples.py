@@ -87,12 +87,13 @@ def test_excerpt_has_no_findings_except_unrendered_charts(block: Block, check):
 
 @examples(PATCH)
 def test_patch_applies_without_findings_or_warnings(block: Block, check, tmp_path: Path):
-    """It is checked with the excerpt before it, or else with `lab`. `check` warns if it is empty for every node."""
+    """It is checked with the excerpt before it, or else with its stack. `check` warns if it is empty for every node."""
     path = PATCH.match(block.text)["path"]
     (tmp_path / path).parent.mkdir(parents=True)
     (tmp_path / path).write_text(block.text)
     excerpts = [item for item in blocks(block.page, "yaml") if item.line < block.line and EXCERPT.match(item.text)]
-    stack, text = apply_excerpt(excerpts[-1]) if excerpts else ("lab", stack_files(block.page)["lab"])
+    own = Path(path).parent.name if path.startswith("patches/stack/") else "lab"
+    stack, text = apply_excerpt(excerpts[-1]) if excerpts else (own, stack_files(block.page)[own])
     result = check(stack, text)
     assert result["findings"] == []
     assert [warning for warning in result["warnings"] if warning["file"] == path] == []

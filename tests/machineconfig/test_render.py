@@ -223,7 +223,7 @@ def test_file_outside_the_layers_is_rejected(tmp_path: Path, name: str) -> None:
     (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert str(finding) == (
         f"patches/{name}: this file applies to no node; move it to all/, controlplane/, worker/,"
-        " role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
+        " role/<role>/, zone/<zone>/, platform/<kind>/, stack/<stack>/ or node/<name>/"
     )
 
 

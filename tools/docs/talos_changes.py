@@ -18,8 +18,8 @@ The warning disappears once you have either kept the old behavior or accepted th
 Add the patch from the warning in the same update as the upgrade. Do not add it earlier, because the old Talos version
 may reject or drop it.
 
-All stacks of a project share the patch folders. If other stacks stay on the old version, add `.j2` to the file's name,
-and put the patch between `{% if cluster.name == "staging" %}` and `{% endif %}`, with your cluster's name.
+If other stacks of the project stay on the old version, put the patch into `patches/stack/NAME/`, which
+[only that stack reads](../how-to/second-environment.md#try-a-patch-in-staging).
 
 A node gets the patch after its upgrade, unless the row below says that it gets it before its reboot. If pods depend on
 the patch and have started in between, restart them.

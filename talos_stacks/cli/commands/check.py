@@ -44,7 +44,7 @@ The command checks:
   - each node's rendered patches and final machine config, also with Talos's own validator if
     talosctl is on PATH
 
-Without --stack, it also reports patches for nodes and zones that no stack has. It then warns about
+Without --stack, it also reports patches for stacks, nodes and zones that do not exist. It then warns about
 patches that are empty for every node, and about addresses, VMs and names that two stacks share.
 It also warns about a misnamed stack file, such as Pulumi.NAME.yml, and about a GitHub workflow that
 applies plans without checking their approval.
@@ -165,7 +165,8 @@ def check_stack(file: StackFile, *, without_secrets: bool = False) -> StackResul
         return _finish_result(
             file, None, (*key_warnings(file, None), *foundation_warnings), (*key_errors(file, None), *findings)
         )
-    validation = validate_stack(file.config["cluster"], file.folder, dict.fromkeys((*file.config, *file.lab_keys)))
+    secrets = dict.fromkeys((*file.config, *file.lab_keys))
+    validation = validate_stack(file.config["cluster"], file.folder, secrets, stack=file.name)
     plan, findings = validation.plan, (*findings, *validation.errors)
     if plan is None:
         return _finish_result(file, None, (), findings)

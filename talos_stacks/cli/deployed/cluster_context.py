@@ -236,7 +236,7 @@ def accepted_credentials(nodes: Sequence[Node], stack_state: DeployedState) -> C
 def load_topology(stack: StackFile) -> Topology:
     """Load a stack's topology and activate its address mapping. Raises CliError with all validation errors."""
     try:
-        topology = load(stack.cluster)
+        topology = load(stack.cluster, stack=stack.name)
     except TopologyError as error:
         raise CliError(stack.format_findings(error.findings)) from None
     use_routes(topology)

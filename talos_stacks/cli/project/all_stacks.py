@@ -2,20 +2,27 @@
 
 import contextlib
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import combinations
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.findings import NOTHING, Finding, Location, join_names, parse_path
+from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.layers import check_copied_nodes, check_folder_names, layer_folders, patch_files_in
+from talos_stacks.machineconfig.layers import (
+    check_copied_nodes,
+    check_folder_names,
+    check_stack_folders,
+    layer_folders,
+    patch_files_in,
+)
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.project import stack_names
 from talos_stacks.topology import Topology, TopologyError, load
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.claims import duplicate_claims
 from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.validation import find_conflicts
 
 _TARGETS_NODES = re.compile(
     r"\.data\b|\b(?:node|cluster)\.(?:name|zone|image|address)\s*(?:[=!]=|\.|\b(?:not\s+)?in\b)"
@@ -34,7 +41,8 @@ def shared_findings(findings_by_stack: Iterable[Iterable[Finding]]) -> tuple[Fin
 
 
 def orphaned_patches(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
-    """Report patches for nodes and zones that no stack has. Skipped if any stack is invalid."""
+    """Report patches for stacks that do not exist and, if all stacks are valid, for nodes and zones that none has."""
+    yield from check_stack_folders(root, plans.keys())
     topologies = [plan.topology for plan in plans.values() if plan is not None]
     if len(topologies) == len(plans):
         yield from check_folder_names(root, topologies)
@@ -44,7 +52,8 @@ def cross_stack_warnings(plans: Mapping[str, Plan | None], root: Path) -> Iterat
     """Report warnings across stacks. Invalid stacks have no plan and are left out."""
     valid = {name: plan for name, plan in plans.items() if plan is not None}
     topologies = {name: plan.topology for name, plan in valid.items()}
-    yield from _duplicate_claims(topologies)
+    for first, second in combinations(topologies.values(), 2):
+        yield from duplicate_claims(first, second)
     for topology in topologies.values():
         yield from check_copied_nodes(root, topology, topologies.values())
     if len(valid) == len(plans):
@@ -56,31 +65,14 @@ def valid_topologies(folder: Path) -> dict[str, Topology]:
     topologies = {}
     for name in stack_names(folder):
         with contextlib.suppress(CliError, StackFileError, TopologyError):
-            topologies[name] = load(read(name, folder).cluster)
+            topologies[name] = load(read(name, folder).cluster, stack=name)
     return topologies
 
 
 def conflicts_with_other_stacks(stack: StackFile) -> Iterator[Finding]:
     """Report the machines and names that one stack shares with another. Invalid stacks are left out."""
-    topologies = valid_topologies(stack.folder)
-    for name, other in topologies.items():
-        if name != stack.name and stack.name in topologies:
-            yield from _duplicate_claims({stack.name: topologies[stack.name], name: other})
-
-
-def _duplicate_claims(topologies: Mapping[str, Topology]) -> Iterator[Finding]:
-    """Report machines and names that two stacks claim. These are warnings, as separate networks may share a range."""
-    for (one, first), (other, second) in combinations(topologies.items(), 2):
-        stacks = f"both {one} and {other}"
-        if first.name == second.name:
-            yield Finding.at(
-                ("name",), first.name, f"is the cluster name in {stacks}", "give each cluster its own name"
-            )
-        hint = "change one of them, unless the networks are separate"
-        yield from _overlap("nodes.address", f"used in {stacks}", hint, _addresses(first), _addresses(second))
-        ours, theirs = (PLATFORMS[topology.platform.kind].claims(topology) for topology in (first, second))
-        for path in ours.keys() & theirs.keys():
-            yield from _overlap(path, f"used in {stacks}", "give each machine its own", ours[path], theirs[path])
+    if topology := valid_topologies(stack.folder).get(stack.name):
+        yield from find_conflicts(topology, stack.folder)
 
 
 def _always_empty_patches(plans: Collection[Plan], root: Path) -> Iterator[Finding]:
@@ -101,13 +93,3 @@ def _always_empty_patches(plans: Collection[Plan], root: Path) -> Iterator[Findi
 
 def _should_have_output(path: Path) -> bool:
     return path.suffix != ".j2" or _TARGETS_NODES.search(path.read_text(encoding="utf-8-sig")) is not None
-
-
-def _overlap(path: str, message: str, hint: str, ours: Sequence[str], theirs: Sequence[str]) -> Iterator[Finding]:
-    if common := [value for value in ours if value in theirs]:
-        yield Finding.at(parse_path(path), NOTHING, f"{join_names(common, limit=1)} {message}", hint)
-
-
-def _addresses(topology: Topology) -> list[str]:
-    node_addresses = (address for node in topology.nodes for address in node.addresses)
-    return [str(address) for address in (*node_addresses, *topology.network.vips)]

@@ -27,7 +27,7 @@ class ProjectStack:
         try:
             file = read(name, folder)
             read_foundation(file)
-            return cls(name, load(file.cluster) if file.has_cluster else None)
+            return cls(name, load(file.cluster, stack=name) if file.has_cluster else None)
         except TopologyError as error:
             return cls(name, error=file.format_findings(error.findings))
         except (CliError, FindingsError) as error:

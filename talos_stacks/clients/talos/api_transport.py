@@ -6,9 +6,6 @@ import httpx
 
 from talos_stacks.clients.talos import address_map, tls
 
-_SERVICE_NAME = "kubernetes.default.svc"
-"""A name that the certificate of every API server has."""
-
 
 class ApiTransport(httpx.AsyncHTTPTransport):
     """Verifies a host from ``remoteAccess`` as an API server of the cluster, until an update has added its name."""
@@ -22,7 +19,7 @@ class ApiTransport(httpx.AsyncHTTPTransport):
             is_mismatch = isinstance(cause, ssl.SSLCertVerificationError) and cause.verify_code in tls.NAME_MISMATCH
             if not (is_mismatch and address_map.is_named_by_stack(request.url.host)):
                 raise
-        request.extensions = {**request.extensions, "sni_hostname": _SERVICE_NAME}
+        request.extensions = {**request.extensions, "sni_hostname": tls.API_SERVER_NAME}
         return await super().handle_async_request(request)
 
 

@@ -17,6 +17,8 @@ from talos_stacks.clients.talos.errors import CredentialsError
 
 NAME_MISMATCH = (62, 64)
 """OpenSSL's verification codes for a certificate that lacks the server's DNS name, or its IP address."""
+API_SERVER_NAME = "kubernetes.default.svc"
+"""A name that the certificate of every Kubernetes API server has."""
 _PROBE_SECONDS = 4.0  # enough for two lost packets
 _TALOS_HEADER = b"ED25519 PRIVATE KEY-----"
 _OPENSSL_HEADER = b"PRIVATE KEY-----"

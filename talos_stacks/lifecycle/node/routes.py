@@ -6,6 +6,7 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 
 from talos_stacks.clients.talos import address_map
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Topology, port_forwards
 
 
@@ -22,6 +23,12 @@ def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = (
         kubernetes=access.kubernetes_url.host_port if access.kubernetes_url else "",
     )
     address_map.use(port_forwards.forwarded_addresses(topology, left), proxies)
+
+
+def talos_servers(topology: Topology) -> list[str]:
+    """Return the ``host:port`` of the Talos API of each node, and the stack's Talos endpoints."""
+    nodes = [address_map.format_host_port(str(node.address), TALOS_API_PORT) for node in topology.nodes]
+    return [*nodes, *(endpoint.host_port for endpoint in topology.remote_access.talos_endpoints)]
 
 
 @contextmanager

@@ -97,7 +97,7 @@ def _with_layer(hint: str, part: PatchPart) -> str:
     """Add where to put a document that workers reject, if the patch may also apply to them."""
     is_shared = part.layer.partition("/")[0] in ANY_ROLE_FOLDERS
     is_restricted = any(kind in hint for kind in CONTROL_PLANE_KINDS)
-    return f"{hint} (in a patch in controlplane/)" if is_shared and is_restricted else hint
+    return f"{hint} (in {part.control_plane_place})" if is_shared and is_restricted else hint
 
 
 def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:

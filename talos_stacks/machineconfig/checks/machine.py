@@ -195,7 +195,7 @@ def check_worker_etcd(node_patches: NodePatches) -> Iterator[Finding]:
         return
     for part, entry in node_patches.fields(*_ETCD):
         message = "cluster.etcd is not allowed on a worker"
-        yield node_patches.finding(part, entry, message, "move it to a patch in controlplane/")
+        yield node_patches.finding(part, entry, message, f"move it to {part.control_plane_place}")
 
 
 def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]:
@@ -203,7 +203,7 @@ def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]
     if node_patches.node.is_controlplane:
         return
     for part, entry, name in _control_plane_settings(node_patches):
-        hint = "move it to a patch in controlplane/"
+        hint = f"move it to {part.control_plane_place}"
         if part.patch.is_secret and _has_secret(entry):
             message = f"{name} is a control plane setting, and this patch would give its secret to a worker"
             yield node_patches.finding(part, entry, message, hint)

@@ -75,7 +75,7 @@ def check_vip(node_patches: NodePatches) -> Iterator[Finding]:
         shown = f"the VIP {part.format_value(entry)}" if entry.text else "a VIP"
         if not node_patches.node.is_controlplane:
             message = f"assigns {shown} to a worker"
-            yield node_patches.finding(part, entry, message, "move it to a patch in controlplane/")
+            yield node_patches.finding(part, entry, message, f"move it to {part.control_plane_place}")
         elif address not in vips and not is_secondary_only and not _is_on_other_network(node_patches, entry):
             expected = f"specifies {' and '.join(map(str, vips))}{f' ({own})' if own else ''}" if vips else "has none"
             message = f"sets {shown}, but the stack file {expected}"

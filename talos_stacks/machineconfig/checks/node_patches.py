@@ -34,6 +34,13 @@ class PatchPart:
         return self.patch.source.rpartition("/")[0]
 
     @property
+    def control_plane_place(self) -> str:
+        """Where a setting of this patch belongs that workers must not get. controlplane/ reaches every stack."""
+        if self.layer.startswith("stack/"):
+            return "a .j2 template, between {% if node.is_controlplane %} and {% endif %}"
+        return "a patch in controlplane/"
+
+    @property
     def location(self) -> str:
         """The file and line, such as ``patches/all/20-network.yaml.j2:3``, for messages about a second location."""
         return self.location_of(self.document.root)

@@ -77,9 +77,9 @@ def import_cluster(
     while True:
         with TemporaryDirectory(prefix="talos-stacks-") as folder:
             Sources(patches).copy_to(Path(folder, "patches"))
-            attempt = _Import(machines, Path(folder), known_secrets or {})
+            attempt = _Import(machines, Path(folder), known_secrets or {}, stack)
             removed = attempt.remove_earlier_patches(staying)
-            imported = attempt.run(stack)
+            imported = attempt.run()
         if removed <= imported.files.keys():
             return imported
         staying |= removed - imported.files.keys()
@@ -88,10 +88,13 @@ def import_cluster(
 class _Import:
     """One import, which works in a temporary copy of the project's patches."""
 
-    def __init__(self, machines: Sequence[Machine], project: Path, known_secrets: Mapping[str, str]) -> None:
+    def __init__(
+        self, machines: Sequence[Machine], project: Path, known_secrets: Mapping[str, str], stack: str
+    ) -> None:
         check_machines(machines)
         machines = with_own_patches(machines)
         self._machines, self._project = machines, project
+        self._stack = stack
         self._bundle = secrets_of(next(machine for machine in machines if machine.is_control_plane)).bundle
         private = {name: value for value, name in machine_secrets(self._bundle) if not name.endswith(".crt>")}
         self._known = KnownSecrets({**known_secrets, **private})
@@ -107,7 +110,7 @@ class _Import:
             (self._project / file).unlink()
         return earlier
 
-    def run(self, stack: str) -> ImportedCluster:
+    def run(self) -> ImportedCluster:
         cluster = self._cluster
         name_images(cluster)
         warnings = settle(cluster, self._known)
@@ -117,15 +120,15 @@ class _Import:
         warnings += shown_addresses(self._machines, self._known)
         self._prefer_built_in_links()
         unknown_disks = [node["name"] for node in cluster["nodes"] if node.get("installDisk") == UNKNOWN_DISK]
-        self._patches.write(load(with_placeholders(cluster)), unknown_disks=unknown_disks, store_data=self._store_data)
-        self._patches.join(load(with_placeholders(cluster)))
+        self._patches.write(self._load(cluster), unknown_disks=unknown_disks, store_data=self._store_data)
+        self._patches.join(self._load(cluster))
         self._mark_intended_differences()
         files = self._patches.texts
         plan, waived = self._waive_findings(files)
         if differing := [finding for finding in plan.warned if finding.check in (UNLIKE_PEERS, REMOVED_BY_IMPORT)]:
             # The warnings are for nodes and patches that are added later. These nodes differ on purpose.
             self._cluster["waivers"] += map(waiver_for_difference, differing)
-            plan = make_plan(with_placeholders(self._cluster), patches=self._project / "patches")
+            plan = self._make_plan()
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
         warnings += import_warnings(plan, self._machines)
         warnings += copied_files(self._patches.settings, self._secrets.values.values())
@@ -134,7 +137,7 @@ class _Import:
         sources = [patch for machine in self._machines for patch in machine.patches]
         stack_text = stack_file(cluster, list(dict.fromkeys(sources)), self._secrets)
         return ImportedCluster(
-            {f"Pulumi.{stack}.yaml": stack_text, **files, **self._secrets.files.texts},
+            {f"Pulumi.{self._stack}.yaml": stack_text, **files, **self._secrets.files.texts},
             self._secrets.values,
             self._bundle,
             plan,
@@ -145,16 +148,22 @@ class _Import:
             with_placeholders(cluster),
         )
 
+    def _load(self, cluster: dict[str, Any]) -> Topology:
+        return load(with_placeholders(cluster), stack=self._stack)
+
+    def _make_plan(self) -> Plan:
+        return make_plan(with_placeholders(self._cluster), patches=self._project / "patches", stack=self._stack)
+
     def _store_data(self, data: NodeData) -> Topology:
         for node in self._cluster["nodes"]:
             node.pop("data", None)
             if data[node["name"]]:
                 node["data"] = data[node["name"]]
-        return load(with_placeholders(self._cluster))
+        return self._load(self._cluster)
 
     def _mark_intended_differences(self) -> None:
         """Write ``customLinks: false`` for a node that `check` would otherwise take for an incomplete new one."""
-        topology = load(with_placeholders(self._cluster))
+        topology = self._load(self._cluster)
         for node in self._cluster["nodes"]:
             if lacks_custom_links(topology, topology.node(node["name"])):
                 node["customLinks"] = False
@@ -165,7 +174,7 @@ class _Import:
         for node in trial["nodes"]:
             has_name = "interface" in node or "interface" in network
             node["customLinks"] = not has_name and node["role"] == "controlplane" and "vip" in network
-        rendered = self._patches.render(load(with_placeholders(trial)))
+        rendered = self._patches.render(self._load(trial))
         for node, (facts, ours, theirs) in zip(self._cluster["nodes"], rendered, strict=True):
             is_public = not self._known.names_in(_links(theirs))
             if not facts.node.custom_links and _links(ours) == _links(theirs) and is_public:
@@ -177,7 +186,7 @@ class _Import:
         waivers = self._cluster["waivers"] = []
         while True:
             try:
-                return make_plan(with_placeholders(self._cluster), patches=self._project / "patches"), waived
+                return self._make_plan(), waived
             except PlanError as error:
                 findings, count = error.findings, len(waivers)
             for finding in findings:

@@ -271,7 +271,7 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     if names.keys() - {*platform_secrets, *stack.passphrases, *_SECRET_FORMATS}:
         from talos_stacks.simulator.lab.secret_formats import formatted_secrets  # renders the patches, which is slow
 
-        for name, value in formatted_secrets(stack.cluster, root / "patches").items():
+        for name, value in formatted_secrets(stack.cluster, root / "patches", stack=stack.name).items():
             names[name] = _SECRET_FORMATS.get(name) or value.replace("{", "{{").replace("}", "}}")
     return names
 

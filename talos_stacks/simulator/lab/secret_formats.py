@@ -23,10 +23,10 @@ from talos_stacks.simulator.lab.secret_guesses import SecretField, likely_values
 from talos_stacks.topology import TopologyError, load
 
 
-def formatted_secrets(cluster: Any, patches: Path) -> dict[str, str]:
+def formatted_secrets(cluster: Any, patches: Path, *, stack: str = "") -> dict[str, str]:
     """Return a value for each such secret, by name. An invalid stack has none, and its update reports the errors."""
     try:
-        plan, _ = unchecked_plan(load(cluster), patches)
+        plan, _ = unchecked_plan(load(cluster, stack=stack), patches)
         return _secret_data(plan) | _Search(plan).run()
     except (TopologyError, ConfigError):
         return {}

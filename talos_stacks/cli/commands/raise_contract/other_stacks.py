@@ -42,7 +42,7 @@ def other_stacks(stack: StackFile) -> Iterator[OtherStack]:
         try:
             if name != stack.name and (other := read(name, stack.folder)).has_cluster:
                 contract = read_contract(get(other.config, "cluster", "versions", "contract")) or contract
-                yield OtherStack(name, contract, load(other.cluster))
+                yield OtherStack(name, contract, load(other.cluster, stack=name))
         except (CliError, FindingsError, StackFileError):
             yield OtherStack(name, contract)
 

@@ -256,7 +256,8 @@ class _Planner:
 
     def _check(self, text: str) -> tuple[Plan, Sequence[Finding]]:
         try:
-            return make_plan(self._read(text).cluster, patches=self._patches), ()
+            stack = self._read(text)
+            return make_plan(stack.cluster, patches=self._patches, stack=stack.name), ()
         except PlanError as error:
             return error.plan or self._render(text), error.findings
 

@@ -30,7 +30,8 @@ def render_stacks(project: Path) -> Plans:
         try:
             clusters = [cluster.values for cluster in read_clusters(name, project)]
             if clusters or "foundation" not in stackfile.read(name, project).config:
-                plans[name] = [unchecked_plan(load(cluster), project / "patches")[0] for cluster in clusters]
+                topologies = [load(cluster, stack=name) for cluster in clusters]
+                plans[name] = [unchecked_plan(topology, project / "patches")[0] for topology in topologies]
         except (stackfile.StackFileError, TopologyError):
             plans[name] = []
     return plans

@@ -12,7 +12,7 @@ from talos_stacks.cli.project.stackfile import StackFile, has_encrypted_values
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.findings import join_names
-from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.lifecycle.node.routes import talos_servers
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack, project_name
 from talos_stacks.topology import Topology
@@ -49,7 +49,6 @@ def _is_deployed(stack: StackRef) -> bool:
 
 async def _configured_machines(topology: Topology) -> list[str]:
     """Return the node addresses and Talos endpoints at which a machine has left maintenance mode."""
-    servers = [address_map.format_host_port(str(node.address), TALOS_API_PORT) for node in topology.nodes]
-    servers += [endpoint.host_port for endpoint in topology.remote_access.talos_endpoints]
+    servers = talos_servers(topology)
     answers = await asyncio.gather(*(demands_certificate(*address_map.split_host_port(server)) for server in servers))
     return [server for server, is_configured in zip(servers, answers, strict=True) if is_configured]

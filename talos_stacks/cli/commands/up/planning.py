@@ -25,8 +25,7 @@ from talos_stacks.cli.deployed.pulumi import (
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import colorize, print_result
-from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
+from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
 from talos_stacks.pulumi_cli.credentials import store_credentials
@@ -253,8 +252,6 @@ def _with_preview(plan: PlannedUpdate, stored: StackState, preview: PulumiPrevie
         with as_cli_error():
             require_saved(plan.request.saved_plan, erasures)
     losses = _describe_losses(stack, stored, changes)
-    if not state.cluster.only(tokens.KUBECONFIG):  # the first update has not finished
-        losses += [f"{colorize('warning:', 'yellow')} {warning}" for warning in conflicts_with_other_stacks(stack)]
     fingerprint = plan.fingerprint.after_preview(stack)
     disruptions = [f"{title}: {reason}" for title, reason in text.disruptions(changes.rollout)]
     return replace(

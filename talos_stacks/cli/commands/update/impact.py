@@ -80,7 +80,7 @@ def _identity(error: Finding) -> tuple[str, tuple[str, ...]]:
 
 def _plan(stack: StackFile, sources: Sources) -> tuple[Plan | None, tuple[Finding, ...]]:
     try:
-        return plan_from_sources(stack.config["cluster"], sources), ()
+        return plan_from_sources(stack.config["cluster"], sources, stack=stack.name), ()
     except PlanError as error:
         return error.plan, error.findings
 
