@@ -45,7 +45,6 @@ def tune_process() -> None:
 
 
 def _program_module() -> ModuleType:
-    import_module("talos_stacks.lazy_dataclasses").defer_dataclass_methods()  # before the components define any
     return import_module("talos_stacks.components.program")
 
 

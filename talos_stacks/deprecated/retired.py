@@ -119,3 +119,7 @@ def disk_of(machine: Machine) -> dict[str, Any]:
             Disk.model_validate(dict(selector))
             return dict(selector)
     return {}
+
+
+def defer_dataclass_methods() -> None:
+    """Do nothing. This function only made imports faster, by changing the standard library."""

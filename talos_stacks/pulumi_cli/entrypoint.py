@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 from typing import TypeAlias
 
 from talos_stacks import terminal_clock
-from talos_stacks.lazy_dataclasses import defer_dataclass_methods
 from talos_stacks.masking import masked_streams
 from talos_stacks.process import DEBUG_VARIABLE, tune_garbage_collector
 from talos_stacks.pulumi_cli.text_encoding import use_utf8
@@ -26,7 +25,6 @@ def run(load: Callable[[], Command]) -> int:
     silently. Any other error, such as a full disk, returns 1 with a short message. Its output is masked.
     """
     tune_garbage_collector()
-    defer_dataclass_methods()
     if sys.stderr is None:
         sys.stderr = open(os.devnull, "w")  # noqa: SIM115, PTH123 - stays open until the process exits
     if sys.stdout is None:

@@ -21,6 +21,8 @@ TRANSPORT_ERRORS = (OSError, StreamTerminatedError, ProtocolError, H2Error)
 """What a call raises if its connection fails."""
 BATCH = 256 * 1024
 """Bytes that one bulk read collects, unless the stream ends first."""
+_TLS_BUFFER = 32 * 1024
+"""By default asyncio allocates 256 KiB for each connection and again for each read. A TLS record has at most 16 KiB."""
 
 
 class NoDetails(StatusDetailsCodecBase):
@@ -67,6 +69,10 @@ class _MergingProtocol(H2Protocol):
         super().connection_made(transport)
         self.connection._connection.max_inbound_frame_size = MAX_FRAME
         self._merger = FrameMerger()
+        if tls := getattr(transport, "_ssl_protocol", None):  # Another event loop has no such attribute.
+            tls.max_size = _TLS_BUFFER
+            tls._ssl_buffer = bytearray(_TLS_BUFFER)
+            tls._ssl_buffer_view = memoryview(tls._ssl_buffer)
 
     def data_received(self, data: bytes) -> None:
         """Pass the complete frames on to h2."""
@@ -81,7 +87,7 @@ class BodyReader:
         self._stream = stream
         self._consumed = 0
         transport: Any = stream._stream._transport
-        transport._ssl_protocol.max_size = BATCH  # the tls module keeps the reads of all other connections small
+        transport._ssl_protocol.max_size = BATCH  # The reads of all other connections stay small.
 
     async def read(self) -> bytes:
         """Return the next ``BATCH`` bytes, fewer at the end of the stream, and none after it."""

@@ -8,7 +8,6 @@ import asyncio
 import os
 import ssl
 import tempfile
-from asyncio.sslproto import SSLProtocol
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -22,8 +21,6 @@ API_SERVER_NAME = "kubernetes.default.svc"
 _PROBE_SECONDS = 4.0  # enough for two lost packets
 _TALOS_HEADER = b"ED25519 PRIVATE KEY-----"
 _OPENSSL_HEADER = b"PRIVATE KEY-----"
-# By default asyncio allocates 256 KiB for each connection and again for each read. A TLS record has at most 16 KiB.
-SSLProtocol.max_size = 32 * 1024
 
 
 def loadable_key(key: bytes) -> bytes:

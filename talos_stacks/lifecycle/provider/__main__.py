@@ -2,12 +2,10 @@
 
 import sys
 
-from talos_stacks.lazy_dataclasses import defer_dataclass_methods
 from talos_stacks.process import tune_garbage_collector
 
 if __name__ == "__main__":
     tune_garbage_collector(100_000)
-    defer_dataclass_methods()
     from talos_stacks.lifecycle.provider.server import main
 
     main(sys.argv[1:])
