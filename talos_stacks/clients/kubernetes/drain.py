@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
-from talos_stacks.clients.kubernetes.last_pods import NO_ROLLOUT, LastPods, Rollout
+from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, LastPods
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.placement import tolerates
 from talos_stacks.clients.kubernetes.pods import is_finished, pods_on
@@ -108,19 +108,19 @@ async def drain(
     timeout: float,
     report: Callable[[str], None] = lambda _: None,
     pause: float = _POLL_INTERVAL,
-    rollout: Rollout = NO_ROLLOUT,
+    guard: DrainGuard = NO_GUARD,
 ) -> None:
     """Evict the pods of a cordoned Node and wait until they are gone. Times are in seconds. Raises DrainError.
 
     DaemonSet pods, static pods and finished pods stay, as do pods that are scheduled in spite of the cordon.
     An eviction that a budget, a webhook or a busy API server rejects is retried until the timeout.
     The last ready pod of a workload waits for a replacement, and that time does not count.
-    Raises ReplacementError if that replacement fails on a Node that the ``rollout`` has changed.
+    Raises ReplacementError if that replacement fails on a Node that the ``guard`` names.
     """
     clock = asyncio.get_running_loop().time
     start, last_line, targets = clock(), "", _Targets()
     reported = counted_from = start
-    last_pods = LastPods(client, node, timeout, report, rollout)
+    last_pods = LastPods(client, node, timeout, report, guard)
     while True:
         remaining = await _evict_all(client, node, targets, last_pods)
         if last_pods.is_waiting:

@@ -25,14 +25,14 @@ class ReplacementError(Exception):
 
 
 @dataclass(frozen=True)
-class Rollout:
+class DrainGuard:
     """The workloads that have to come back after this drain, and the Nodes that have changed before it."""
 
     workloads: Collection[Reference] = ()
     changed_nodes: Collection[str] = ()
 
 
-NO_ROLLOUT = Rollout()
+NO_GUARD = DrainGuard()
 
 
 @dataclass
@@ -51,10 +51,10 @@ class LastPods:
     """The pods that one drain spares for now. It stops only for a replacement that fails on a changed Node."""
 
     def __init__(
-        self, client: Client, node: str, timeout: float, report: Callable[[str], None], rollout: Rollout
+        self, client: Client, node: str, timeout: float, report: Callable[[str], None], guard: DrainGuard
     ) -> None:
         self._client = client
-        self._rollout = rollout
+        self._guard = guard
         self._controllers = Controllers(client)
         self._node = node
         self._longest_delay = min(timeout, _LONGEST_DELAY)
@@ -104,7 +104,7 @@ class LastPods:
         others = [pod for pod in listed if is_active(pod) and pod["metadata"]["uid"] not in leaving]
         if any(map(is_serving, others)):
             return False
-        if spared.deadline is not None and self._clock() >= spared.deadline and reference in self._rollout.workloads:
+        if spared.deadline is not None and self._clock() >= spared.deadline and reference in self._guard.workloads:
             await self._reject_failure(reference, others)
         reason = describe(others[0]) if others else "it has no other pod"
         return self._can_wait(
@@ -114,7 +114,7 @@ class LastPods:
     async def _reject_failure(self, reference: Reference, replacements: Sequence[Pod]) -> None:
         """A pod that is only slow, or waits for the volume of the spared pod, is no evidence against its Node."""
         for pod in replacements:
-            if pod["spec"].get("nodeName") in self._rollout.changed_nodes and await self._cannot_run(pod):
+            if pod["spec"].get("nodeName") in self._guard.changed_nodes and await self._cannot_run(pod):
                 raise ReplacementError(
                     f"{self._node}: the drain has stopped before the last ready pod of {reference}, because its"
                     f" replacement does not run on a node that has just changed: {describe(pod)}"

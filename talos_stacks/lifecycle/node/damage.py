@@ -86,6 +86,7 @@ class Damage:
         self._excluded = check.excluded_namespaces
         self._held = held
         self._lock = asyncio.Lock()
+        self._review_requests = self._answered_requests = 0
 
     async def read(
         self, client_pool: ClientPool, subject: NodeRef, wait_options: WaitOptions, members: Collection[str] | None
@@ -126,10 +127,14 @@ class Damage:
                 hint = "see `talosctl health`, and try again"
                 return Unmet(describe_error(error), hint, "Kubernetes to list the workloads of the changed nodes")
 
+        request = self._review_requests = self._review_requests + 1
         async with self._lock:
-            changing = list(self.changing.values())
+            if request <= self._answered_requests:  # The nodes of a batch share a review that began after they asked.
+                return
+            requests, changing = self._review_requests, list(self.changing.values())
             for record in await poll_until(subject, probe, wait_options):
                 await self.settle(client_pool, await self.watch(client_pool, record))
+            self._answered_requests = requests
 
     async def review_once(self, client_pool: ClientPool) -> None:
         """Review the workloads after an error, so that the next run finds a record on each damaged node."""

@@ -12,7 +12,7 @@ from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
 from talos_stacks.clients.kubernetes.drain import has_workload_pods
 from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
-from talos_stacks.clients.kubernetes.last_pods import NO_ROLLOUT, ReplacementError, Rollout
+from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, ReplacementError
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
@@ -236,7 +236,7 @@ class MachineNode:
             return
         for _ in range(_DRAINS):
             timeout, report = self._task.drain_timeout, self._wait_options.report
-            await drain(client, node.name, timeout=timeout, report=report, rollout=self._rollout_in(node))
+            await drain(client, node.name, timeout=timeout, report=report, guard=self._guard_in(node))
             await self._leave_load_balancers(node)
             await self._wait_for_detach(client, node.name)
             client, node = await self._with_retries(cordon)
@@ -266,12 +266,12 @@ class MachineNode:
             self._wait_options.report(progress.wait(machine, f"the load balancers to remove it ({remaining:.0f} s)"))
             await asyncio.sleep(remaining)
 
-    def _rollout_in(self, node: Node) -> Rollout:
+    def _guard_in(self, node: Node) -> DrainGuard:
         """The workload check has just written this record, possibly in another process."""
         record = next((record for record in records_on(node) if record.name == self._task.machine.name), None)
         if record is None or is_skipped() or not self._task.health_checks.workloads.is_enabled:
-            return NO_ROLLOUT
-        return Rollout({baseline.controller for baseline in record.baselines}, record.nodes_changed_before)
+            return NO_GUARD
+        return DrainGuard({baseline.controller for baseline in record.baselines}, record.nodes_changed_before)
 
     async def _wait_for_detach(self, client: Client, name: str) -> None:
         """Let the CSI volumes detach, so that their pods can start elsewhere while the node is down.

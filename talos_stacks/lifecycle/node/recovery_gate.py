@@ -124,14 +124,12 @@ class RecoveryGate:
         async with self._connect() as client_pool:
             while not gives_way() and (blockers := await self._find_blockers(machine, change)):
                 watch = blockers[0]
-                if change.is_control_plane and await etcd_alarms.active_alarms(
-                    client_pool, self._damage.control_planes
-                ):
+                control_planes = self._damage.control_planes
+                if change.is_control_plane and await etcd_alarms.active_alarms(client_pool, control_planes):
                     watch.is_suspended = True  # No pod can start until a control plane's change ends the alarm.
                 else:
-                    await self._damage.wait_for(
-                        client_pool, watch, partial(hints.before_node, machine.name, watch), may_stop
-                    )
+                    hint = partial(hints.before_node, machine.name, watch)
+                    await self._damage.wait_for(client_pool, watch, hint, may_stop)
 
     async def record(self, machine: Addressable, change: Change, *, is_repair: bool = False) -> None:
         """Note the node's workloads. A repair does not wait for Kubernetes, because it may be what Kubernetes needs."""
@@ -145,7 +143,7 @@ class RecoveryGate:
             if record := await self._read_baseline(api, NodeRef.of(machine), change):
                 self._changing[machine.name] = record  # first, or another node could take the record for a leftover
                 try:
-                    stored = self._history.added_to(self._damage.with_earlier(record))
+                    stored = self._history.before_change(self._damage.with_earlier(record))
                     await nodes.annotate(api, record.holder, {record.key: stored.text})
                 except KubernetesError:
                     del self._changing[machine.name]
@@ -197,7 +195,7 @@ class RecoveryGate:
 
     async def postpone(self, machine: Addressable) -> None:
         """Leave the wait to the next node, because this one's next step may be what its pods need."""
-        self._complete(machine)
+        self._complete(machine, has_later_step=True)
         if record := self._changing.pop(machine.name, None):
             async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
                 await self._damage.settle(client_pool, await self._damage.watch(client_pool, record))
@@ -223,8 +221,8 @@ class RecoveryGate:
     async def finish(self, names: Collection[str], members: Collection[str] | None = None) -> None:
         """Wait for everything that the named nodes lack, also from an interrupted run.
 
-        ``members`` are the names of all nodes in the stack file, at the end of an update. A dead or held node then
-        causes only a warning if the update has changed a node, and so does a node that is not named.
+        ``members`` are the names of all nodes in the stack file, at the end of an update. It then warns about the rest.
+        A dead or held node fails only an update that has changed no node, and a node that is both fails none.
         """
         if not self._is_on:
             return
@@ -250,8 +248,8 @@ class RecoveryGate:
                 if members is not None and watch.unmet:
                     warn(self._wait_options.report, hints.describe_damage(watch.record, watch.unmet))
 
-    def _complete(self, machine: Addressable) -> None:
-        self._history.complete(machine.name)
+    def _complete(self, machine: Addressable, *, has_later_step: bool = False) -> None:
+        self._history.complete(machine.name, has_later_step=has_later_step)
         if machine.name in self._damaged_nodes():
             self._recovering_until = time.monotonic() + self._damage.timeout / 2
 

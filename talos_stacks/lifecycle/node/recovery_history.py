@@ -19,6 +19,7 @@ class History:
     def __init__(self) -> None:
         self._begun: dict[str, frozenset[TakenStep]] = {}
         self._passed: set[TakenStep] = set()
+        self._interim: set[str] = set()  # the nodes whose next step may be what their pods need
         self._earlier: set[TakenStep] = set()
         self._earlier_damage: set[tuple[Reference, str]] = set()
 
@@ -37,13 +38,21 @@ class History:
         self._begun[name] = frozenset(TakenStep(name, node_name, kind) for kind in kinds or [UNPLANNED])
         return self._begun[name]
 
-    def complete(self, name: str) -> None:
+    def complete(self, name: str, *, has_later_step: bool = False) -> None:
         """Note that a node has taken its steps, and is healthy."""
+        self._interim.discard(name)
+        if has_later_step:
+            self._interim.add(name)
         self._passed |= self._begun.get(name, frozenset())
 
     def has_passed(self, name: str) -> bool:
         """Return whether a node was healthy after its last step in this operation."""
         return name in self._begun and self._begun[name] <= self._passed
+
+    def before_change(self, record: RecoveryRecord) -> RecoveryRecord:
+        """Return the record that a node's drain reads. A pod may still fail on a node that is between two steps."""
+        interim = {step for step in self._passed if step.name in self._interim - {record.name}}
+        return self.added_to(record).without(interim)
 
     def added_to(self, record: RecoveryRecord, shortfalls: Sequence[Shortfall] | None = None) -> RecoveryRecord:
         """Return a record with the steps of all nodes. ``shortfalls`` is None if the change may have done any harm.

@@ -271,9 +271,12 @@ class NodeRunner:
             await self._uncordon(operation, self._wait_options)
         if operation.has_later_step:
             await recovery.postpone(node)
-        await recovery.wait(node, repeats=self._scheduler.is_soaked(node))
-        await self._scheduler.soak(node)
-        await recovery.wait(node)  # A probe can take a while to fail.
+            await self._scheduler.soak(node)
+            return
+        if self._scheduler.is_soaked(node):
+            await recovery.wait(node, repeats=True)
+            await self._scheduler.soak(node)
+        await recovery.wait(node)  # again after a soak, because a probe can take a while to fail
 
     async def _pass_health_gate(self, operation: NodeOperation) -> None:
         node = operation.node

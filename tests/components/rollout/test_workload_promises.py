@@ -15,6 +15,7 @@ from tests.memory_cluster.machine import VERSION
 
 pytestmark = pytest.mark.slow
 
+SYSCTL = "machine: {sysctls: {vm.swappiness: '11'}}"
 OTHER_REBOOT = "machine: {env: {SITE: south}}"
 
 
@@ -153,6 +154,18 @@ async def test_drain_does_not_stop_for_a_replacement_that_is_only_slow(stack):
     await stack.apply_config("w1")
     memory.workloads.start_seconds = 8
     assert await update(stack, stack.apply_config, "w2") == ""
+    assert len(memory.workloads.ready_on(db)) == 2
+
+
+async def test_drain_does_not_stop_for_a_node_that_has_yet_to_get_its_config(stack):
+    memory, db = deploy(stack, 2, db="Deployment")
+    memory.workloads.crashes = lambda pod, _: pod["spec"]["nodeName"] in set(with_change(memory)) - configured
+    configured = set()
+    stack.start_update(SYSCTL, version=NEW_VERSION, rollout={"drain": {"timeout": 3}})
+    for name in ("w1", "w2"):
+        await stack.upgrade(name)
+    configured.update(("w1", "w2"))
+    assert await update(stack, stack.apply_config, "w1", "w2") == ""
     assert len(memory.workloads.ready_on(db)) == 2
 
 

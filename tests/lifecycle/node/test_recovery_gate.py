@@ -310,6 +310,15 @@ async def test_disabled_or_skipped_check_makes_no_request(memory, monkeypatch):
     assert memory.calls == []
 
 
+async def test_nodes_of_a_batch_share_their_second_look(memory):
+    add_shop(memory)
+    gate = new_gate(memory)
+    await gate.record(memory["w1"].ref, REBOOT)
+    await gate.wait(memory["w1"].ref)
+    await asyncio.gather(*(gate.review() for _ in range(10)))
+    assert len(memory.requests("list deployments")) == 2
+
+
 async def test_second_look_that_gets_no_answer_has_not_passed(memory):
     add_shop(memory)
     gate = new_gate(memory)
