@@ -50,8 +50,9 @@ class Oracle:
             self.violations.append(f"3: the revert has failed: {error}")
         elif missing := self._missing(self._had_pods):
             self.violations.append(f"1: the revert has succeeded without {missing}")
-        first = next((name for name in order if name != "cp1"), None)
-        if stuck and "cp1" not in order and first not in stuck:
+        first = [name for name in order if name != "cp1"][: self._scenario.at_once]
+        may_have_moved = self._scenario.uses_control_plane  # The control plane goes first, and its drain moves pods.
+        if stuck and not may_have_moved and stuck.isdisjoint(first):
             self.violations.append(f"3: the revert has begun with {first}, but the pods are stuck on {sorted(stuck)}")
 
     def _begin_change(self, node):

@@ -135,19 +135,19 @@ async def test_damaged_node_gets_its_repair_before_a_node_that_arrived_first(sta
     assert memory.workloads.ready_on(shop) == ["w1", "w2"]
 
 
-async def break_both_workers(stack):
-    """w1 passes its check, because its pod moves to w2. The drain of w2 then sends both pods to w1."""
+async def strand_pod_on_w1(stack):
+    """w1 passes its check, because its pod moves to w2. The drain of w2 sends one back, and stops for it."""
     memory, shop = deploy(stack, one_per_node=False)
     for name in ("w1", "w2"):
         memory.after(f"Reboot {name}", partial(memory.workloads.broken.update, {name: "no network"}))
     stack.start_update(NEEDS_REBOOT)
     await stack.apply_config("w1")
-    assert await errors_of(stack.apply_config("w2"))
+    assert "the drain has stopped" in (await errors_of(stack.apply_config("w2")))[0]
     return memory, shop
 
 
 async def test_revert_reaches_the_node_on_which_the_pods_are_stuck(stack):
-    memory, shop = await break_both_workers(stack)
+    memory, shop = await strand_pod_on_w1(stack)
     for name in ("w1", "w2"):
         memory.after(f"Reboot {name}", partial(memory.workloads.broken.pop, name))
     stack.start_update()
@@ -167,14 +167,14 @@ async def test_node_with_a_stuck_pod_waits_if_it_also_has_one_that_works(stack):
 
 
 async def test_repeated_update_without_a_step_fails_while_the_application_is_down(stack):
-    await break_both_workers(stack)
+    await strand_pod_on_w1(stack)
     stack.start_update(NEEDS_REBOOT)
     with pytest.raises(pulumi.RunError, match=r"Deployment default/shop.*kubectl annotate node w2"):
         await stack.rollout.workload.finish()
 
 
 async def test_earlier_damage_does_not_keep_an_update_from_its_retirement(stack):
-    await break_both_workers(stack)
+    await strand_pod_on_w1(stack)
     stack.node_settings["w1"] = {"retire": True}
     stack.start_update(NEEDS_REBOOT)
     await stack.rollout.workload.finish()

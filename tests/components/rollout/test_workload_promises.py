@@ -99,10 +99,16 @@ async def test_batches_of_a_healthy_cluster_take_no_longer_with_the_check(stack)
     memory = stack.deploy(workers=4)
     memory.max_calls = 20_000
     memory.workloads.add("agent", "DaemonSet")
-    memory.workloads.add("shop", replicas=4, one_per_node=False)
+    for name in ("w1", "w3"):
+        memory.workloads.label(name, pool="web")
+    memory.workloads.add("shop", nodeSelector={"pool": "web"})  # w4 begins while its pod is down with w3.
+    memory["w2"].boot_seconds = 0.8
+    memory["w3"].boot_seconds = memory["w4"].boot_seconds = 1.5
     seconds = []
     for is_enabled in (True, False):
         stack.start_update(rollout={"workersAtOnce": 2, "workloadCheck": {"enabled": is_enabled}})
+        for name in ("w2", "w4"):  # Each drain takes the same time in both runs.
+            memory.kubernetes.add_pod(f"app-{name}", name)
         start = memory.clock.now
         await reboot(stack, "w1", "w2", "w3", "w4")
         seconds.append(memory.clock.now - start)
