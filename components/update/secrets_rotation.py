@@ -54,7 +54,8 @@ class SecretsRotation(pulumi.ComponentResource):
         """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones.
 
         While a lost state ``is_rebuilding``, ``secrets`` are those after all counted rotations. The nodes that are
-        ``gone`` are skipped if they do not respond, and get the new secrets when they rejoin.
+        ``gone``, or are replaced in this update, are skipped if they do not respond, and get the new secrets when they
+        rejoin.
         """
         super().__init__(tokens.SECRETS_ROTATION, "secrets-rotation", None, opts)
         # This needs its own provider, because the cluster's provider is configured with the rotated credentials.

@@ -10,6 +10,7 @@ from tests.e2e.support.killing import kill_and_recover, read_progress
 from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of
 from tests.e2e.support.rehearsal import Json, Rehearsal
+from tests.e2e.support.small import small_cluster
 from tests.leak_search import leaks
 
 pytestmark = pytest.mark.stack
@@ -68,3 +69,17 @@ def test_killed_rotation_resumes_with_the_same_new_secrets(cluster: Rehearsal, k
     assert cluster.steps() == {}
     exposed = [*leftover_files(cluster.run.folder, cluster.project), *processes.exposed()]
     assert leaks(secrets_of(cluster), exposed) == []
+
+
+def test_dead_node_keeps_a_rotation_from_beginning_until_it_is_replaced(rehearsal: Rehearsal) -> None:
+    rehearsal.topology = small_cluster("proxmox") | {"rollout": {"timeout": 30}}
+    rehearsal.save()
+    with rehearsal.deployed():
+        dead = next(node["name"] for node in rehearsal.topology["nodes"] if node["role"] == "worker")
+        rehearsal.power(dead, "off")
+        rehearsal.topology["secrets"]["rotations"] = {"talos": 1}
+        rehearsal.save()
+        assert "nothing was changed: the rotation of the Talos CA needs every node" in rehearsal.up(fails=True)
+        assert ROTATED not in read_progress(rehearsal).recorded
+        rehearsal.cli("replace", dead, "--yes")
+        assert len(secrets_in_state(rehearsal)[1]) == 1 and rehearsal.steps() == {}

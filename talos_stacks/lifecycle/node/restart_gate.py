@@ -32,6 +32,16 @@ class RollingRestart:
         self._leases = LeaseGate(control_planes, machines.newest_credentials, wait_options)
         self._recovery = recovery_gate.RecoveryGate(control_planes, machines.newest_credentials, wait_options, check)
 
+    async def wait_until_can_begin(self) -> None:
+        """Pass the gates of all machines once, without changing any."""
+        workers = [worker for worker in self._machines.running(self._workers) if not self._machines.is_leaving(worker)]
+        control_planes = self._machines.running(self._control_planes)
+        checks = [*control_plane_checks(control_planes), *((worker, WORKER) for worker in workers)]
+        await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
+        await self._leases.wait_for_unverified([*control_planes, *workers])
+        for machine in (*control_planes, *workers):
+            await self._recovery.wait_for_damaged(machine, self._describe_restart(machine))
+
     async def change_control_planes(self, change: Change, message: str) -> None:
         """Change each control plane while all are healthy, including one that an interrupted run has changed."""
         await self._machines.detect_skipped(self._control_planes)
@@ -44,6 +54,8 @@ class RollingRestart:
     async def change_worker(self, worker: NodeRef, change: Change, message: str) -> None:
         """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
         await self._apply(worker, change, message)
+        if not self._leases.is_required(worker) and self._machines.is_leaving(worker):
+            return  # It did not work before, and its removal follows the rotation.
         checks = [(machine, WORKER) for machine in self._machines.running([worker])]
         await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
         await self._wait_for_lease(worker)
@@ -55,8 +67,11 @@ class RollingRestart:
             await self.change_worker(worker, change, message)
         await self._recovery.confirm()
 
+    def _describe_restart(self, machine: NodeRef) -> recovery_gate.Change:
+        return recovery_gate.Change.live("the secrets", is_control_plane=machine in self._control_planes)
+
     async def _apply(self, machine: NodeRef, change: Change, message: str) -> bool:
-        restart = recovery_gate.Change.live("the secrets", is_control_plane=machine in self._control_planes)
+        restart = self._describe_restart(machine)
         await self._recovery.wait_for_damaged(machine, restart)
         await self._leases.record(machine)
         await self._recovery.record(machine, restart, is_repair=not self._leases.is_required(machine))

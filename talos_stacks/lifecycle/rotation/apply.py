@@ -1,11 +1,11 @@
 """Change machine configs during a rotation, when a node may trust any of the CAs that the cluster has had."""
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import timedelta
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TypeAlias
 
 from talos_stacks import progress
@@ -13,7 +13,7 @@ from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, Tal
 from talos_stacks.clients.talos.errors import INTERRUPTED, EndpointError, ProxiedError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet, in_maintenance
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import WaitOptions, all_of, label, poll_until
 from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -66,6 +66,14 @@ class ConfigUpdater:
         for machine in self.running(machines):
             await self.apply_change(machine, lambda text: text, "")
 
+    async def require_changeable(self, machines: Sequence[NodeRef]) -> None:
+        """Raise what ``apply_change`` would raise for any change of these nodes, without changing one."""
+        await all_of(self._apply_until_done(machine, partial(self._check, machine)) for machine in machines)
+
+    def is_leaving(self, machine: NodeRef) -> bool:
+        """Return whether this update retires or replaces the node."""
+        return machine.name in self._leaving
+
     def running(self, machines: Sequence[NodeRef]) -> list[NodeRef]:
         """Return the nodes that are not skipped for being in maintenance mode, or unreachable while being removed."""
         return [machine for machine in machines if machine.name not in self._skipped]
@@ -75,19 +83,26 @@ class ConfigUpdater:
 
         If it had to, ``message`` is reported. Raises NotReady, TalosError and OperationError.
         """
+        has_changed = await self._apply_until_done(machine, partial(self._apply, machine, change))
+        if has_changed:
+            self._wait_options.report(progress.activity(machine, message))
+        return has_changed
+
+    async def _apply_until_done(self, machine: NodeRef, apply: Callable[[], Awaitable[bool | Unmet]]) -> bool:
+        """Call ``apply`` until it has nothing to change or the node is skipped. Return whether it changed anything."""
         clock, has_changed = asyncio.get_running_loop().time, False
         start = clock()
 
         async def probe() -> Unmet | None:
             nonlocal has_changed
             try:
-                applied = await self._apply(machine, change)
+                applied = await apply()
                 if isinstance(applied, Unmet):
                     return applied
                 if not applied:
                     return None
                 has_changed = True
-                if not await self._apply(machine, change):
+                if not await apply():
                     return None
             except TalosError as error:
                 if self._should_skip(machine, error, clock() - start) or await in_maintenance(self.newest, machine):
@@ -101,9 +116,11 @@ class ConfigUpdater:
             return Unmet("applied, but not read back yet", "", "the machine config to be applied")
 
         await poll_until(machine, probe, self._wait_options)
-        if has_changed:
-            self._wait_options.report(progress.activity(machine, message))
         return has_changed
+
+    async def _check(self, machine: NodeRef) -> bool | Unmet:
+        client = await self._client(machine)
+        return _find_obstacle(await client.machine_configurations()) or False
 
     async def _apply(self, machine: NodeRef, change: Change) -> bool | Unmet:
         """Apply the change if the node needs it, and return whether it did, or what it has to wait for."""
@@ -113,10 +130,8 @@ class ConfigUpdater:
         changed = change(text)
         if changed == text:
             return False
-        if is_on_trial(configs):
-            return ON_TRIAL
-        if configs.get("persistent", text) != text:
-            raise OperationError("a machine config is staged for the next reboot; reboot the node, then run `up` again")
+        if unmet := _find_obstacle(configs):
+            return unmet
         await client.apply(changed, mode=ApplyMode.NO_REBOOT)
         return True
 
@@ -142,6 +157,15 @@ class ConfigUpdater:
                 problem = error
         assert problem  # noqa: S101 - there is at least one CA
         raise problem
+
+
+def _find_obstacle(configs: Mapping[str, str]) -> Unmet | None:
+    """Return what a change of the active config must wait for. Raises OperationError if it would lose a staged one."""
+    if is_on_trial(configs):
+        return ON_TRIAL
+    if configs.get("persistent", configs["v1alpha1"]) != configs["v1alpha1"]:
+        raise OperationError("a machine config is staged for the next reboot; reboot the node, then run `up` again")
+    return None
 
 
 def credentials(authority: KeyPair, trusted: str) -> Credentials:
