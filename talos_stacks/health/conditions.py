@@ -21,7 +21,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.health import clocks, installation, kubelet, static_pods, user_pods
 from talos_stacks.health.api_membership import is_missing_from_service
 from talos_stacks.health.reconfigure import reconfigure_hint
-from talos_stacks.health.unmet import Unmet
+from talos_stacks.health.unmet import Unknown, Unmet
 
 IN_MAINTENANCE = "the node is in maintenance mode"
 
@@ -225,14 +225,25 @@ def etcd_voter(peers: Sequence[Addressable]) -> Condition:
     return Condition("the node to be a voting etcd member", check)
 
 
+async def _query_readiness(client_pool: ClientPool, machine: Addressable) -> kubernetes.Readiness:
+    context, port = await client_pool.kubernetes_context(machine), client_pool.ports.kubernetes
+    return await kubernetes.readyz(str(machine.address), context, port=port, timeout=client_pool.call_timeout)
+
+
+async def is_api_server_failing(client_pool: ClientPool, machine: Addressable) -> bool | Unknown:
+    """Return whether a control plane's API server answers that it is not ready, which makes the node unhealthy."""
+    try:
+        return not (await _query_readiness(client_pool, machine)).ready
+    except (TalosError, CredentialsError, kubernetes.KubernetesProbeError) as error:
+        return Unknown.from_error(error)
+
+
 async def _kubernetes_ready(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     """Query /readyz at the node's own address. If another API server answers in its place, ask that one."""
     hint = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
     try:
-        context = await client_pool.kubernetes_context(machine)
-        address, port = str(machine.address), client_pool.ports.kubernetes
-        readiness = await kubernetes.readyz(address, context, port=port, timeout=client_pool.call_timeout)
-        is_shared = address_map.shared_api_server(address, port)
+        readiness = await _query_readiness(client_pool, machine)
+        is_shared = address_map.shared_api_server(str(machine.address), client_pool.ports.kubernetes)
         if readiness.ready and is_shared and await is_missing_from_service(client_pool, machine):
             return Unmet("the node's API server is not an endpoint of the Service kubernetes", hint)
     except CredentialsError as error:

@@ -23,6 +23,7 @@ from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd
+from talos_stacks.health.conditions import is_api_server_failing
 from talos_stacks.health.identity import require_identity
 from talos_stacks.health.polling import WaitOptions, assume, label, retry_unknown, warn
 from talos_stacks.health.probes import QUICK_PROBE
@@ -39,7 +40,7 @@ from talos_stacks.lifecycle.node.annotations import (
     recorded_disks_in,
 )
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.losses import find_kept_mounts
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
@@ -204,7 +205,7 @@ class NodeOutage:
         await self._wait_for_quorum(disruption)
         # A removal has just read the Node, and its machine may not run Talos.
         is_ready = disruption in _REMOVALS or await self._is_machine_ready()
-        node, obstacle = await self._find_drain_obstacle(needs_api=is_ready or not self._task.is_control_plane)
+        node, obstacle = await self._find_drain_obstacle(needs_api=await self._needs_api(disruption, is_ready=is_ready))
         can_repair_etcd = self._task.is_control_plane and disruption not in _NO_REPAIRS
         if can_repair_etcd and not obstacle and (alarm := await self._member.active_alarm()):
             is_ready, obstacle = False, f"etcd has a {alarm} alarm, so Kubernetes cannot write"
@@ -254,11 +255,24 @@ class NodeOutage:
         answer = await retry_unknown(query, self._wait_options)
         return assume(answer, False, self._wait_options.report, f"{label(self._machine)}: counts as unhealthy")
 
+    async def _needs_api(self, disruption: Disruption, *, is_ready: bool) -> bool:
+        """Return whether to wait for an API server. An unhealthy control plane does not: its change may be the repair.
+
+        Talos can report it as ready although its API server fails, which the rollout counts as unhealthy. An API server
+        that is only silent proves nothing, because the cause may be on the way to it. No erasure repairs one.
+        """
+        if not self._task.is_control_plane:
+            return True
+        if not is_ready or disruption in _ERASURES:
+            return is_ready
+        if await is_api_server_failing(self._client_pool, self._machine) is not True:
+            return True
+        return not await is_api_down(self._client_pool, self._task.control_planes, self._wait_options)
+
     async def _find_drain_obstacle(self, *, needs_api: bool) -> tuple[Node | None, str]:
         """Return the Node, and why it cannot be drained, or "" if it can.
 
-        Talos's own readiness is no such reason: any unready static pod or unhealthy service clears it. But an unready
-        control plane does not wait long for an API server, because its change may be the repair.
+        Talos's own readiness is no such reason: any unready static pod or unhealthy service clears it.
         """
         try:
             node = await self.node.read(None if needs_api else QUICK_PROBE)

@@ -17,6 +17,7 @@ from talos_stacks.lifecycle.node.quorum_lock import cluster_lock
 from tests.lifecycle.kubeadm_removal.migration import serve_tokens
 from tests.lifecycle.node.outages import leftovers, mark_upgrade, raise_alarm, refusal, run
 from tests.memory_cluster.calls import ALWAYS
+from tests.memory_cluster.errors import LostConnectionError
 from tests.memory_cluster.storage import add_replica
 from tests.simulator.machine.lab import cancel_when
 
@@ -202,3 +203,26 @@ async def test_etcd_alarm_lets_only_a_possible_repair_go_down_undrained(memory, 
     else:
         await attempts.assert_stops(name, "database space exceeded.*talos-stacks etcd status")
     assert has_warned(memory, "without a drain, because etcd has a NOSPACE alarm") is is_repair
+
+
+@pytest.mark.parametrize(
+    ("caller", "is_answering", "is_repair"),
+    [
+        *((caller, True, True) for caller in ("config", "reboot", "shutdown")),
+        ("config", False, False),
+        ("rejoin", True, False),
+    ],
+)
+async def test_failing_api_servers_let_only_a_possible_repair_go_down_undrained(
+    memory, attempts, is_answering, is_repair
+):
+    """Talos reports the machines as ready."""
+    for node in memory.control_planes:
+        memory[node.name].is_api_ready = False
+    if not is_answering:
+        memory.fail("readyz", LostConnectionError())
+    if is_repair:
+        await attempts.assert_goes_down("cp2")
+    else:
+        await attempts.assert_stops("cp2", "a ready Kubernetes API server")
+    assert has_warned(memory, "without a drain, because it is unhealthy and no API server is ready") is is_repair
