@@ -309,9 +309,7 @@ class BringUp(pulumi.ComponentResource):
     def _add_kubernetes(self, *, after: Dependencies) -> Kubernetes:
         args = self._args
         gate = kubernetes_snapshot_gate(args.irreversible_steps, args.topology, self._deployed, args.credentials)
-        options = self._lifecycle_options(
-            depends_on=after, hooks=_merge_hooks(args.rollout.time_limit.kubernetes_gates(), gate)
-        )
+        options = self._lifecycle_options(depends_on=after, hooks=_merge_hooks(args.rollout.kubernetes_gates(), gate))
         deployed = self._deployed
         return Kubernetes(
             args.topology,

@@ -157,6 +157,14 @@ class Rollout:
             on_error=[pulumi.ErrorHook("an upgrade failed", self._pairs.fail)],
         )
 
+    def kubernetes_gates(self) -> pulumi.ResourceHookBinding | None:
+        """Return the gates before a Kubernetes upgrade. A new cluster gets its version with its first configs."""
+        if not self._state.is_bootstrapped:
+            return None
+        hook = pulumi.ResourceHook("prepare Kubernetes upgrade", lambda _: self._preparation.start_kubernetes_upgrade())
+        preparation = pulumi.ResourceHookBinding(before_update=[hook])
+        return pulumi.ResourceHookBinding.merge(self.time_limit.kubernetes_gates(), preparation)
+
     def server_gate(self, trust: NodeTrust, config: pulumi.Config) -> ServerGate:
         """Return the gate that boots servers through their BMCs."""
         return ServerGate(self._context, self.probe, self._gates.hardware, trust, config)

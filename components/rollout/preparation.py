@@ -2,8 +2,10 @@
 
 import asyncio
 from collections.abc import Collection, Sequence
+from functools import partial
 
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
 
@@ -11,6 +13,7 @@ from .context import RolloutContext, RolloutPart
 from .dead_member import remove_dead_member
 from .hook_pairs import HookPairs
 from .upgrade_preflight import UpgradePreflight
+from .upgrade_repair import UpgradeRepair
 
 
 class Preparation(RolloutPart):
@@ -23,11 +26,13 @@ class Preparation(RolloutPart):
         self._gates = pairs.gates
         self._whole = whole
         self._preflight = UpgradePreflight(context)
+        self._repair = UpgradeRepair(context, pairs)
         self.retiring = [node for node in whole.retiring if node in leaving or node.name in self._state.memberships]
         """The retiring nodes that may still be in the cluster."""
         self._etcd_exists = Once(self._gates.probe.etcd_exists)
         self._cluster_prepared = Once(self._prepare_cluster)
-        self._early_configs_repaired = Once(self._repair_early_configs)
+        self._nodes_repaired = Once(self._repair_nodes)
+        self._installers_can_be_pulled = Once(partial(self._apply_pull_settings, StepKind.UPGRADE))
         self._uncordoning = asyncio.Lock()
         self._has_started_upgrades = False
 
@@ -64,13 +69,19 @@ class Preparation(RolloutPart):
 
     async def start_upgrades(self) -> Sequence[str]:
         """Run the preflight, and return the nodes with an interrupted upgrade."""
-        await self._early_configs_repaired()
+        await self._nodes_repaired()
+        await self._installers_can_be_pulled()
         await self._gates.probe.leases()  # Renewals count from now on, so the first node's can come during the pull.
         interrupted = await self._preflight.run()
         if not self._has_started_upgrades:
             self._has_started_upgrades = True
             self._gates.survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
         return interrupted
+
+    async def start_kubernetes_upgrade(self) -> None:
+        """Give the nodes what the provider's preflight and pulls need from the new configs."""
+        await self._nodes_repaired()
+        await self._apply_pull_settings(StepKind.KUBERNETES)
 
     async def remove_leftover_cordons(self, *, is_early: bool) -> bool:
         """Uncordon the nodes that an earlier run left drained. Return False if an attempt did not reach Kubernetes."""
@@ -101,8 +112,12 @@ class Preparation(RolloutPart):
             await self._gates.firewalls.open_all()
         await self.remove_dead_nodes()
 
-    async def _repair_early_configs(self) -> None:
+    async def _apply_pull_settings(self, kind: StepKind) -> None:
+        await self._pairs.shared_drain.pull_settings.apply_to_all(kind)
+
+    async def _repair_nodes(self) -> None:
         await self._pairs.shared_drain.repair(await self.interrupted())
+        await self._repair.run()
 
 
 class NodeHooks(RolloutPart):

@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
-from talos_stacks.health.pulling import explain_failed_pull
+from talos_stacks.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release
@@ -17,7 +17,7 @@ from talos_stacks.topology import Node, Topology
 
 
 class InstallerPullError(Exception):
-    """Some nodes cannot pull their installer image. No node was changed."""
+    """Some nodes cannot pull their installer image. No node was upgraded."""
 
 
 async def pull_installers(
@@ -57,5 +57,5 @@ async def pull_installers(
         )
     if errors := [error for error in results if error]:
         hint = "check that the version and the extensions exist, and that the registry is reachable"
-        raise InstallerPullError("\n".join([*errors, hint]))
+        raise InstallerPullError("\n".join([*errors, hint, LATER_CHANGES_HINT]))
     return is_up_to_date

@@ -35,6 +35,7 @@ from ..resources.node import talos_installation
 from .context import RolloutContext, RolloutPart
 from .gates import Gates
 from .planner import Planner
+from .pull_settings import PullSettings
 from .upgrade_config import prepare_new_version, prepare_upgrade, with_installer_settings
 
 T = TypeVar("T", bound=Outage)
@@ -47,6 +48,7 @@ class SharedDrain(RolloutPart):
         super().__init__(context)
         self._planner = planner
         self._gates = gates
+        self.pull_settings = PullSettings(context, planner)
 
     async def prepare_upgrade(self, node: Node) -> None:
         """Give a node the parts of its new config that its installer and its first boot need."""
@@ -101,9 +103,13 @@ class SharedDrain(RolloutPart):
             config = await self.early_config(node)
             if await self._would_change(node, config) and not await self._gates.probe.is_ready(node):
                 pulumi.log.info(f"{label(node)}: is not ready since a failed update, so its config is corrected first")
-                await self._gates.runner.run(
-                    NodeOperation(node, StepKind.CONFIG, self._correct_config, config=config, needs_slot=False)
-                )
+                await self.correct(node, config)
+
+    async def correct(self, node: Node, config: str) -> None:
+        """Give a broken node an early config at once, with a reboot if the config needs one."""
+        await self._gates.runner.run(
+            NodeOperation(node, StepKind.CONFIG, self._correct_config, config=config, needs_slot=False)
+        )
 
     async def _correct_config(self, operation: NodeOperation) -> None:
         node = operation.node
@@ -139,6 +145,7 @@ class SharedDrain(RolloutPart):
                     raise
                 _warn_of_second_reboot(node, "its running Talos version rejects that config")
 
+        await self.pull_settings.apply(node)  # It may have been down when the other nodes got them.
         await self.prepare_upgrade(node)
         credentials, report = await self._credentials(), self._wait_options.report
         release = talos_installation(self._topology, node, self._schematics[node.name], self._control_planes)

@@ -32,4 +32,5 @@ class UpgradeHooks(NodeHooks):
         if operation.shared:
             await self._pairs.shared_drain.run(operation)
         else:
+            await self._pairs.shared_drain.pull_settings.apply(operation.node)
             await self._pairs.shared_drain.prepare_upgrade(operation.node)

@@ -35,7 +35,10 @@ def with_config(state: DeployedState, name: str, text: str) -> DeployedState:
     applied = state.nodes[name]
     ahead = replace(state.ahead, configs=state.ahead.configs | {name})
     kubernetes = state.kubernetes
-    if (images := kubernetes_images(text)) != kubernetes_images(applied.text) and images != kubernetes.get(name):
+    images, stored = kubernetes_images(text), kubernetes_images(applied.text)
+    if changed := {component for component, image in images.items() if image != stored.get(component)}:
+        ahead = replace(ahead, components={**ahead.components, name: changed})
+    if images not in (stored, kubernetes.get(name)):
         kubernetes = {**kubernetes, name: images}
         ahead = replace(ahead, has_kubernetes=True)
     return replace(state, nodes={**state.nodes, name: replace(applied, text=text)}, kubernetes=kubernetes, ahead=ahead)

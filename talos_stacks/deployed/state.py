@@ -118,6 +118,8 @@ class Ahead:
     """Why no update can go on from a node's unfinished move, unless it replaces that node."""
     unbooted: Mapping[str, InstalledTalos] = field(default_factory=dict, kw_only=True)
     """The Talos that a node has installed and not booted yet. Its next upgrade first reboots it into that."""
+    components: Mapping[str, Set[str]] = field(default_factory=dict, kw_only=True)
+    """The Kubernetes components whose images are not those of a node's stored config."""
 
     @property
     def nodes(self) -> Set[str]:

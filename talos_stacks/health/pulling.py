@@ -5,6 +5,11 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.releases.versions import ImageRef
 
+LATER_CHANGES_HINT = (
+    "other changes in the files reach the nodes only after an upgrade; if it needs one of them, run `up` without the"
+    " upgrade first (docs/reference/upgrades.md#changes-that-an-upgrade-needs)"
+)
+
 
 async def explain_failed_pull(client_pool: ClientPool, machine: Addressable, image: str, error: TalosError) -> str:
     """Return why a node cannot pull an image, or an empty string if the node itself is unreachable or rebooting.

@@ -16,6 +16,7 @@ from tests.memory_cluster import transport
 from tests.memory_cluster.calls import CallLog
 from tests.memory_cluster.connection import HANDLERS, MemoryConnection
 from tests.memory_cluster.credentials import kubeadm_credentials, talos_credentials
+from tests.memory_cluster.defects import Defects
 from tests.memory_cluster.errors import LostConnectionError
 from tests.memory_cluster.etcd import Etcd
 from tests.memory_cluster.kubernetes import Kubernetes
@@ -51,6 +52,7 @@ class MemoryCluster(CallLog):
         self.lines = []
         self.report = self.lines.append
         self.missing_tags = set()
+        self.defects = Defects()
         self.vip = None
 
     def __getitem__(self, name):

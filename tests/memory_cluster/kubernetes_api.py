@@ -32,7 +32,7 @@ async def serve(machine, request, body):
     name, target, handler = _route(machine, request, body)
 
     def respond():
-        if not (machine.is_api_ready and machine.etcd_leader):
+        if not (machine.serves_api and machine.etcd_leader):
             raise HttpError(500, "etcdserver: request timed out")
         if is_change and cluster.etcd.alarms:
             raise HttpError(500, _ALARMS[cluster.etcd.alarms[0][1]])
@@ -121,7 +121,7 @@ class _ObjectRequest:
             self._cluster.fail_test(f"unknown resource {self._resource}")
         if self._resource == "leases":
             for machine in self._cluster.machines.values():
-                if machine.is_up and machine.name in self._kubernetes.nodes:
+                if machine.runs_kubelet and machine.name in self._kubernetes.nodes:
                     self._kubernetes.renew_lease(machine.name)
         return self._kubernetes.objects[self._resource]
 

@@ -9,6 +9,7 @@ from talos_stacks.clients.talos.kubernetes_images import KUBELET, images, tag
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.machinery.contract import contract_of
+from tests.memory_cluster.defects import is_affected
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.etcd import NOT_FOR_LEARNER, Member
 
@@ -20,6 +21,7 @@ NODE_GRACE = 2.0
 """Seconds after which Kubernetes notices that a machine is gone. All delays are short, because polls cost CPU time."""
 _HEALTHY = ("Running", True, "Health check successful")
 _PREPARING = ("Preparing", None, "Running pre state")
+_CRASHED = ("Waiting", False, 'Error running Containerd(kubelet), going to restart forever: task "kubelet" failed')
 _images = cache(images)
 
 
@@ -101,6 +103,14 @@ class Machine:
         return self.is_on and self.stage is not Stage.MAINTENANCE
 
     @property
+    def runs_kubelet(self):
+        return self.is_up and not is_affected(self, self.cluster.defects.kubelet)
+
+    @property
+    def serves_api(self):
+        return self.is_api_ready and not is_affected(self, self.cluster.defects.api_server)
+
+    @property
     def boot_id(self):
         return f"{self.name}-boot-{self.boots}"
 
@@ -130,7 +140,8 @@ class Machine:
         """The state, health and message of each service."""
         if self.stage is Stage.MAINTENANCE:
             return {}
-        services = {"kubelet": _HEALTHY, "etcd": self._etcd_service()} | self.services
+        kubelet = _CRASHED if is_affected(self, self.cluster.defects.kubelet) else _HEALTHY
+        services = {"kubelet": kubelet, "etcd": self._etcd_service()} | self.services
         return {name: service for name, service in services.items() if service}
 
     def _etcd_service(self):
@@ -150,8 +161,13 @@ class Machine:
 
     def activate(self, config):
         """Run a config. Another kubelet image restarts the kubelet."""
-        kubelet = self.image_of(KUBELET.name)
+        kubelet, ran_kubelet = self.image_of(KUBELET.name), self.runs_kubelet
         self.config = config
+        if is_affected(self, self.cluster.defects.kubelet):
+            self.cluster.clock.later(NODE_GRACE, self._expire_node)
+            return
+        if self.runs_kubelet and not ran_kubelet and self.stage is Stage.RUNNING:
+            self.cluster.kubernetes.register(self)
         if self.image_of(KUBELET.name) != kubelet and self.name in self.cluster.kubernetes.nodes:
             node_info = self.cluster.kubernetes.nodes[self.name]["status"]["nodeInfo"]
             node_info["kubeletVersion"] = tag(self.image_of(KUBELET.name))
@@ -218,7 +234,8 @@ class Machine:
         self.stage = Stage.RUNNING
         self.services = {name: service for name, service in self.services.items() if service is not _PREPARING}
         self.cluster.etcd.join_waiting_machines()
-        self.cluster.kubernetes.register(self)
+        if self.runs_kubelet:
+            self.cluster.kubernetes.register(self)
 
     def go_down(self, stage=Stage.REBOOTING, *, reboot=True, effect=lambda: None):
         """Start a sequence that ends this boot. ``effect()`` is its last step."""
@@ -242,5 +259,5 @@ class Machine:
             self.cluster.vip = next((other.name for other in others if other.etcd_leader), self.name)
 
     def _expire_node(self):
-        if not self.is_up and self.name in self.cluster.kubernetes.nodes:
+        if not self.runs_kubelet and self.name in self.cluster.kubernetes.nodes:
             self.cluster.kubernetes.set_ready(self.name, "Unknown")

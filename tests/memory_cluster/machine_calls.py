@@ -6,6 +6,7 @@ import time
 from talos_stacks.clients.talos import ApplyMode, Code
 from talos_stacks.clients.talos.models import Stage, WipeMode
 from tests.memory_cluster.credentials import kubeconfig_archive
+from tests.memory_cluster.defects import is_affected
 from tests.memory_cluster.errors import RpcError, missing_resource
 from tests.memory_cluster.resources import API_SERVER, CONTAINER_ID
 
@@ -64,6 +65,8 @@ def _disks(machine, _):
 
 
 def _pull_image(machine, image):
+    if is_affected(machine, machine.cluster.defects.registry):
+        raise RpcError(Code.UNKNOWN, f'error pulling image: failed to pull image "{image}": 401 Unauthorized')
     if image.rpartition(":")[2] in machine.cluster.missing_tags:
         reason = f'failed to pull image "{image}": failed to resolve reference "{image}": {image}: not found'
         raise RpcError(Code.NOT_FOUND, f"error pulling image: {reason}")

@@ -33,6 +33,8 @@ def _machine_statuses(machine):
         if not (state == "Running" and healthy)
     ]
     unmet = dict.fromkeys(machine.unmet, "") | ({"services": ", ".join(problems)} if problems else {})
+    if machine.is_up and not machine.runs_kubelet:
+        unmet["nodeReady"] = f'node "{machine.name}" is not ready'
     is_joining = machine.is_waiting_to_join or (
         machine.etcd_state == "Running" and machine.member and machine.member.is_learner
     )

@@ -186,7 +186,7 @@ class Workloads:
         for name in sorted(self._nodes(), key=lambda name: load[name]):
             checks = {
                 "were unschedulable": name in self._kubernetes.cordoned and not pod["spec"].get("tolerations"),
-                "had untolerated taint {node.kubernetes.io/unreachable: }": not self._cluster[name].is_up,
+                "had untolerated taint {node.kubernetes.io/unreachable: }": not self._cluster[name].runs_kubelet,
                 _NO_MATCH: not self._is_selected(pod, name),
                 "had volume node affinity conflict": not self._has_volumes(pod, name),
                 "Too many pods": load[name] >= self.capacity,
@@ -225,7 +225,7 @@ class Workloads:
             return
         if self._kubernetes.nodes[name]["status"]["conditions"][0]["status"] == "Unknown":
             pod["status"]["conditions"] = [{"type": "Ready", "status": "False"}]  # by the node controller
-        if not machine.is_up or name in self.silent:
+        if not machine.runs_kubelet or name in self.silent:
             return
         if name in self.broken:
             self._started.pop(uid, None)
@@ -247,7 +247,7 @@ class Workloads:
 
     def _create_sandbox(self, pod):
         name = pod["spec"]["nodeName"]
-        if not self._cluster[name].is_up or name in self.silent:
+        if not self._cluster[name].runs_kubelet or name in self.silent:
             return
         if not self.capacity:
             pod["status"] = {"phase": "Failed", "reason": "OutOfpods"}

@@ -10,6 +10,7 @@ from talos_stacks.clients.talos.kubernetes_images import arguments, images, tag
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import WORKER, control_plane_checks
 from talos_stacks.health.polling import WaitOptions, label, not_ready
+from talos_stacks.health.pulling import LATER_CHANGES_HINT
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
@@ -43,7 +44,7 @@ class Preflight:
         if not problems:
             problems += await self._check_cluster(configurations)
         if problems:
-            raise OperationError("\n".join([*dict.fromkeys(problems), "nothing was changed"]))
+            raise OperationError("\n".join([*dict.fromkeys(problems), "nothing was upgraded"]))
 
     async def _check_node(self, member: NodeImages) -> list[str]:
         """Check that its Talos supports the version, and that it has no staged config that the upgrade would lose."""
@@ -64,7 +65,7 @@ class Preflight:
         workers = [(member.machine, WORKER) for member in self._members if not member.is_control_plane]
         checks = [*control_plane_checks(self._control_planes), *workers]
         unhealthy = await not_ready(checks, self._client_pool.credentials, wait_options=self._wait_options)
-        return [str(error) for error in unhealthy.values()]
+        return [*map(str, unhealthy.values()), LATER_CHANGES_HINT] if unhealthy else []
 
     async def _check_cluster(self, configurations: Mapping[str, str]) -> list[str]:
         """Check that every Node is ready and no removed API is in use. Cordoned Nodes are fine, as no pod moves."""

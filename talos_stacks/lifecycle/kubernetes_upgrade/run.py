@@ -22,7 +22,7 @@ from talos_stacks.clients.talos.kubernetes_images import (
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet, in_maintenance
 from talos_stacks.health.polling import Report, WaitOptions, all_of, label, poll_until, report_heartbeats
-from talos_stacks.health.pulling import explain_failed_pull
+from talos_stacks.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
 from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
@@ -172,8 +172,8 @@ class _Upgrade:
         """Pull the target images on every node, before anything is changed."""
         results = await asyncio.gather(*(self._pull_on_node(config) for config in outdated))
         if lines := [line for line in results if line]:
-            hint = "check that the version exists and that the nodes can reach the registry; nothing was changed"
-            raise OperationError("\n".join([*lines, hint]))
+            hint = "check that the version exists and that the nodes can reach the registry; nothing was upgraded"
+            raise OperationError("\n".join([*lines, hint, LATER_CHANGES_HINT]))
 
     async def _pull_on_node(self, configured: NodeConfig) -> str:
         machine = configured.member.machine

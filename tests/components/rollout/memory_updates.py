@@ -1,7 +1,8 @@
 """Run whole updates against the cluster in memory, with a state that lasts from one update to the next.
 
-The change rules, the plan, the order of the steps, the hooks, the operations and the summary are the real ones. This
-module plays Pulumi, the Talos provider and the platform. It refreshes nothing, and a rotation only raises its counter.
+The change rules, the plan, the order of the steps, the hooks, the operations, the end and the summary are the real
+ones. This module plays Pulumi, the Talos provider and the platform. Like Pulumi, it stores a step whose provider has
+returned, even if the gate after it fails. It refreshes nothing, and a rotation only raises its counter.
 """
 
 import asyncio
@@ -29,7 +30,6 @@ from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledT
 from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
-from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
@@ -39,6 +39,7 @@ from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import BegunUpdate
 from tests.components.changes.support import PLATFORM, errors, notes
+from tests.components.rollout.memory_program import STEP_ERRORS, run_program
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node_removal.in_memory import remove
@@ -46,12 +47,13 @@ from tests.memory_cluster.machine import CLUSTER_NAME, KUBERNETES, VERSION
 from tests.versions import CONTRACT_1_13
 
 NODES = ("cp1", "w1", "w2", "w3")
+_MACHINES = (*NODES, "cp2", "cp3")
 """The machines in the order of their addresses."""
 
 
 @dataclass(frozen=True)
 class Commit:
-    """The files of a stack. A change of ``site`` or ``memory`` needs a reboot."""
+    """The files of a stack. A change of ``site`` or ``memory`` needs a reboot. ``patches`` has folders and texts."""
 
     talos: str = VERSION
     kubernetes: str = KUBERNETES
@@ -61,15 +63,20 @@ class Commit:
     retiring: tuple[str, ...] = ()
     at_once: int = 1
     rotations: int = 0
+    patches: tuple[tuple[str, str], ...] = ()
+    timeout: int = 600
 
     def plan(self, patches: Path):
         (patches / "all").mkdir()
         (patches / "all/70-site.yaml").write_text(NEEDS_REBOOT.replace("north", self.site))
+        for number, (folder, text) in enumerate(self.patches, 80):
+            (patches / folder).mkdir(parents=True, exist_ok=True)
+            (patches / folder / f"{number}-test.yaml").write_text(text)
         small = small_cluster("proxmox")
         nodes = [
-            {"name": name, "role": "worker" if number > 1 else "controlplane", "address": f"192.0.2.{number}"}
+            {"name": name, "role": "worker" if name[0] == "w" else "controlplane", "address": f"192.0.2.{number}"}
             | {"cores": 2, "memory": self.memory, "vmId": 100 + number, "retire": name in self.retiring}
-            for number, name in enumerate(NODES, 1)
+            for number, name in enumerate(_MACHINES, 1)
             if name in self.nodes
         ]
         cluster = small | {
@@ -79,9 +86,11 @@ class Commit:
             "network": {"nodes": "192.0.2.0/24", "gateway": "192.0.2.254"},
             "images": {"default": {}},
             "manifests": {},
-            "rollout": {"workersAtOnce": self.at_once},
+            "rollout": {"workersAtOnce": self.at_once, "timeout": self.timeout},
             "nodes": nodes,
         }
+        if "cp2" in self.nodes:
+            cluster["endpoint"] = "https://k8s.example.net:6443"
         return make_plan(cluster, patches=patches)
 
 
@@ -92,6 +101,7 @@ class Outcome:
     plan: RolloutPlan
     notes: list[str]
     summary: str
+    is_success: bool
 
 
 class Stack:
@@ -133,7 +143,8 @@ class Stack:
         progress = Progress(rollout_plan)
         code, cause = await _Update(self, change, progress).run()
         result = UpdateResult(code, cause, rows=progress.in_order)
-        return Outcome(rollout_plan, notes(change), "\n".join(summary.lines("memory", result, 0, Path("log"), "up")))
+        lines = summary.lines("memory", result, 0, Path("log"), "up")
+        return Outcome(rollout_plan, notes(change), "\n".join(lines), is_success=code == 0)
 
 
 class _Update:
@@ -171,7 +182,7 @@ class _Update:
             return INTERRUPTED, "interrupted"
         try:
             work.result()
-        except (TimeLimitReached, pulumi.RunError) as error:
+        except STEP_ERRORS as error:
             return 1, str(error)
         stack.state = replace(stack.state, begun=BegunUpdate())
         return 0, ""
@@ -190,10 +201,8 @@ class _Update:
             registry.releases[name] = release
             registry.applies[name] = self._register(partial(self._apply, node), order.apply_dependencies(node, release))
         registry.kubernetes = self._register(self._upgrade_kubernetes, order.kubernetes_dependencies())
-        await rollout.remove_leftover_cordons(is_early=True)
-        await asyncio.gather(*self._tasks)
-        await rollout.remove_leftover_cordons()
-        await rollout.time_limit.before_removals()
+        take_steps = partial(asyncio.gather, *self._tasks)
+        await run_program(rollout, self._topology, state, self._memory.credentials, take_steps)
         for name in sorted(state.memberships - self._configs.keys()):
             await self._step(tokens.MEMBERSHIP, name, partial(self._remove, name), operation="delete")
 
@@ -211,7 +220,7 @@ class _Update:
         """Run ``provider(report)`` between its hooks, and send the events of Pulumi's log."""
         urn = f"urn:pulumi:memory::project::{token}::{name}"
         metadata = {"metadata": {"urn": urn, "op": operation, "new": {"inputs": inputs}}}
-        args = SimpleNamespace(name=name, new_inputs=inputs)
+        args = SimpleNamespace(name=name, new_inputs=inputs, failed_operation=operation)
 
         def log(message, severity="info"):
             self._send(diagnosticEvent={"urn": urn, "severity": severity, "message": message})
@@ -220,8 +229,13 @@ class _Update:
         try:
             for hook in getattr(hooks, f"before_{operation}", None) or ():
                 await hook(args)
-            await provider(log)
-        except TimeLimitReached as error:
+            try:
+                await provider(log)
+            except STEP_ERRORS:
+                for hook in getattr(hooks, "on_error", None) or ():
+                    await hook(args)
+                raise
+        except STEP_ERRORS as error:
             log(str(error), "error")
             self._send(resOpFailedEvent=metadata)
             raise
@@ -275,7 +289,7 @@ class _Update:
 
         differs = any(stored.get(name, desired) != desired for name, desired in images.items())
         if differs or self._change.state.ahead.has_kubernetes:
-            hooks = self._rollout.time_limit.kubernetes_gates()
+            hooks = self._rollout.kubernetes_gates()
             await self._step(tokens.KUBERNETES, "kubernetes", provider, hooks, version=version)
 
     async def _apply(self, node):

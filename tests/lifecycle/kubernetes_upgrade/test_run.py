@@ -182,7 +182,7 @@ async def test_removed_apis_in_use_fail_before_any_change(cluster: Lab, monkeypa
     assert [line.partition("; ")[0] for line in str(caught.value).splitlines()] == [
         f"going of a.k8s.io/v1: clients still request this API, which Kubernetes {target} removes",
         f"kept of b.k8s.io/v1: objects exist that Kubernetes v{target}.0 cannot read",
-        "nothing was changed",
+        "nothing was upgraded",
     ]
     assert upgrade.changes == []
 

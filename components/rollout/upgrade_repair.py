@@ -1,0 +1,82 @@
+"""Correct a node that an unfinished update has broken, before an upgrade that would wait for its health in vain."""
+
+from collections.abc import Sequence
+
+import pulumi
+
+from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, PROXY
+from talos_stacks.health.polling import label
+from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
+from talos_stacks.machineconfig.diff import parse_documents
+from talos_stacks.machineconfig.impact import Impact, effects_of_texts
+from talos_stacks.machineconfig.network_changes import network_changes
+from talos_stacks.pulumi_cli.invocation import is_partial_update
+from talos_stacks.releases.versions import image_version
+from talos_stacks.topology import Node
+
+from .context import RolloutContext, RolloutPart
+from .hook_pairs import HookPairs
+
+
+class UpgradeRepair(RolloutPart):
+    """A node's config follows its upgrades. But a reverted or corrected config may be what the upgrades need."""
+
+    def __init__(self, context: RolloutContext, pairs: HookPairs) -> None:
+        super().__init__(context)
+        self._pairs = pairs
+        self._probe = pairs.gates.probe
+
+    async def run(self) -> None:
+        """Correct one node after another, until one stays unhealthy. The upgrade's own gates then decide."""
+        if not self._state.begun.is_unfinished or is_partial_update(pulumi.get_stack()):
+            return
+        try:
+            control_planes = await self._find_unhealthy(self._topology.controlplanes)
+            if len(control_planes) == 1:  # A change stops at the first. If more are unhealthy, the cause is elsewhere.
+                await self._correct(control_planes[0])
+            for worker in await self._find_unhealthy(self._topology.workers):
+                await self._correct(worker)
+        except (NotReady, TalosError) as error:
+            pulumi.log.warn(f"{error}; the new config has not repaired the node before the upgrade")
+
+    async def _find_unhealthy(self, nodes: Sequence[Node]) -> list[Node]:
+        members = [node for node in nodes if node.name in self._state.configured]
+        names = await self._probe.find_unhealthy(members)
+        return [node for node in members if node.name in names]
+
+    async def _correct(self, node: Node) -> None:
+        config, shared_drain = await self._find_correction(node), self._pairs.shared_drain
+        if not config or await self._pairs.planner.has_step(node, StepKind.REMOVAL):
+            return
+        if await self._probe.is_configured(node) and not await shared_drain.has_booted(node, config):
+            pulumi.log.info(f"{label(node)}: is unhealthy after a failed update, so its config is corrected first")
+            await shared_drain.correct(node, config)
+            await self._probe.wait_until_healthy(node)
+
+    async def _find_correction(self, node: Node) -> str:
+        """Return the config that the node is to get now, or an empty string if that would change nothing.
+
+        A network change needs its trial, and some apply modes forbid a reboot. The node then gets only an image.
+        """
+        running, desired = self._state.nodes[node.name].text, await self._registry.config_of(node.name)
+        may_reboot = self._topology.rollout.apply_mode in ("auto", "reboot")
+        is_safe = may_reboot and not network_changes(parse_documents(running), parse_documents(desired))
+        images = kubernetes_images(running) | self._find_image_correction(node, running, desired)
+        config = with_kubernetes_images(desired if is_safe else running, images)
+        effects = effects_of_texts(running, config, self._topology.talos_of(node).minor)
+        return config if any(effect.impact is not Impact.NOTHING for effect in effects) else ""
+
+    def _find_image_correction(self, node: Node, running: str, desired: str) -> dict[str, str]:
+        """Return the desired image of the component at which a Kubernetes upgrade has stopped on this node.
+
+        Another minor version must wait for the preflight, and for the order of the upgrade.
+        """
+        changed = self._state.ahead.components.get(node.name, ())
+        names = [component.name for component in COMPONENTS if component.name in changed and component is not PROXY]
+        if not names:
+            return {}
+        old, new = (kubernetes_images(config).get(names[-1], "") for config in (running, desired))
+        minors = {version and version.contract for version in map(image_version, (old, new))}
+        return {names[-1]: new} if new and len(minors) == 1 else {}
