@@ -2,6 +2,7 @@
 
 from talos_stacks.clients.talos.models import Stage
 from tests.memory_cluster.storage import add_replica
+from tests.sweep.harms import is_broken
 from tests.sweep.world import Effect
 
 
@@ -50,7 +51,7 @@ def has_rebooted(memory, name):
 
 def _runs(machine):
     has_member = not machine.is_control_plane or machine.etcd_state == "Running"
-    return machine.is_on and machine.stage is Stage.RUNNING and has_member
+    return machine.is_on and machine.stage is Stage.RUNNING and has_member and not is_broken(machine)
 
 
 def peer_is_down(world):

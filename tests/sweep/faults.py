@@ -72,6 +72,12 @@ class FaultyCluster(MemoryCluster):
         self.hits = 0
         self.on_change = lambda call: None
         self._silent = set()
+        self._is_repeated = False
+
+    def repeat_fault(self):
+        """Let the next run meet the fault again. It resumes, so it makes the call after another number of changes."""
+        self._is_repeated = True
+        self.hits = 0
 
     def clear_fault(self):
         self.fault = None
@@ -101,7 +107,7 @@ class FaultyCluster(MemoryCluster):
         text = call.name if call.name == "readyz" else str(call)  # A retry asks the next API server.
         remote_call = RemoteCall(text, current_site(), len(self.changes), call.is_change)
         self.remote_calls[remote_call] = None
-        kind = self.fault.kind if self.fault and self.fault.call == remote_call else None
+        kind = self.fault.kind if self._is_faulty(remote_call) else None
         self.hits += kind is not None
         if kind is Kind.SILENCE:
             self._silent.add(api)
@@ -122,6 +128,13 @@ class FaultyCluster(MemoryCluster):
                     await hang()
                 raise LostConnectionError
         return result
+
+    def _is_faulty(self, call):
+        if self.fault is None:
+            return False
+        if self._is_repeated:
+            return (call.text, call.site) == (self.fault.call.text, self.fault.call.site)
+        return call == self.fault.call
 
 
 def _is_for_kubernetes(text):

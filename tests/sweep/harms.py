@@ -3,6 +3,7 @@
 from collections import Counter
 
 from talos_stacks.clients.talos.models import Stage
+from tests.memory_cluster.defects import is_affected
 from tests.memory_cluster.etcd import Etcd
 from tests.memory_cluster.machine import Machine
 
@@ -14,12 +15,18 @@ class Harms:
         self.events = set()
         self.outages = Counter()
         self._memory = memory
-        go_down, remove = Machine.go_down, Etcd.remove
+        go_down, activate, remove = Machine.go_down, Machine.activate, Etcd.remove
 
         def watched_go_down(machine, *arguments, **options):
             if not machine.stage.is_going_down:
                 self.note_outage(machine)
             go_down(machine, *arguments, **options)
+
+        def watched_activate(machine, config):
+            was_broken = is_broken(machine)
+            activate(machine, config)
+            if is_broken(machine) and not was_broken:
+                self.events.add(f"{machine.name} was broken")
 
         def watched_remove(etcd, member_id):
             names, had_quorum = set(etcd.names), etcd.leader is not None
@@ -29,8 +36,13 @@ class Harms:
                 self.events.add("etcd lost quorum")
 
         monkeypatch.setattr(Machine, "go_down", watched_go_down)
+        monkeypatch.setattr(Machine, "activate", watched_activate)
         monkeypatch.setattr(Etcd, "remove", watched_remove)
         memory.on_change = self._note_change
+
+    def clear(self):
+        self.events.clear()
+        self.outages.clear()
 
     def note_outage(self, machine):
         """Call this just before a machine goes down."""
@@ -67,5 +79,12 @@ def _is_application_on(pod, name):
     return pod["spec"].get("nodeName") == name and owners == ["ReplicaSet"]
 
 
+def is_broken(machine):
+    """Return whether a machine's config or version keeps its kubelet or its API server from running."""
+    defects = machine.cluster.defects
+    has_api_defect = machine.is_control_plane and is_affected(machine, defects.api_server)
+    return has_api_defect or is_affected(machine, defects.kubelet)
+
+
 def _is_out_of_service(machine):
-    return not machine.is_on or machine.stage is not Stage.RUNNING
+    return not machine.is_on or machine.stage is not Stage.RUNNING or is_broken(machine)

@@ -6,16 +6,31 @@ from talos_stacks.pulumi_state import tokens
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.sweep.cluster import budget_forbids_eviction, has_last_replica, is_another_machine, peer_is_down
 from tests.sweep.judge import Operation
-from tests.sweep.operations import commands, kubeadm, resources, servers, updates
+from tests.sweep.operations import bad_changes, commands, kubeadm, resources, servers, updates
 
 
 def _rows(title, prepare, *obstacles, covers="", **arguments):
     prepare = partial(prepare, **arguments)
     yield Operation(title, prepare, covers)
     for obstacle in obstacles:
-        yield Operation(f"{title}, but {obstacle.__name__.replace('_', ' ')}", prepare, covers, obstacle)
+        yield Operation(_name_with(title, obstacle), prepare, covers, obstacle)
 
 
+def _row_with_advice(title, prepare, obstacle):
+    return Operation(_name_with(title, obstacle), partial(commands.follow_advice, refused=prepare), obstacle=obstacle)
+
+
+def _name_with(title, obstacle):
+    return f"{title}, but {obstacle.__name__.replace('_', ' ')}"
+
+
+def _rows_with_remedies():
+    for title, bad in bad_changes.CHANGES.items():
+        yield from _rows(f"{title}, then a revert", bad_changes.update, bad=bad, is_reverted=True)
+        yield from _rows(f"{title}, then a correction", bad_changes.update, bad=bad, is_reverted=False)
+
+
+BAD_CHANGES = tuple(_rows_with_remedies())
 OPERATIONS = (
     *_rows("reboot workers", commands.reboot, budget_forbids_eviction, covers="reboot", names=("w1", "w2")),
     *_rows("reboot a control plane", commands.reboot, peer_is_down, covers="reboot", names=("cp1",)),
@@ -26,8 +41,10 @@ OPERATIONS = (
     *_rows("rejoin", commands.rejoin, peer_is_down, covers="etcd rejoin", is_damaged=False),
     *_rows("rejoin a damaged member", commands.rejoin, commands.member_is_damaged, is_damaged=True),
     *_rows("defragment", commands.defragment, peer_is_down, covers="etcd defragment", is_full=False),
-    *_rows("defragment a full etcd", commands.defragment, commands.member_is_damaged, is_full=True),
-    *_rows("disarm", commands.disarm, commands.member_is_damaged, covers="etcd disarm"),
+    *_rows("defragment a full etcd", commands.defragment, is_full=True),
+    _row_with_advice("defragment a full etcd", partial(commands.defragment, is_full=True), commands.member_is_damaged),
+    *_rows("disarm", commands.disarm, covers="etcd disarm"),
+    _row_with_advice("disarm", commands.disarm, commands.member_is_damaged),
     *_rows("restore", commands.restore, covers="etcd restore", has_new_machine=False),
     *_rows("restore with a new machine", commands.restore, has_new_machine=True),
     *_rows("destroy", commands.destroy, covers="destroy"),
@@ -43,6 +60,7 @@ OPERATIONS = (
     *_rows("rotate the Talos CA", resources.rotate, covers=tokens.ROTATION, kind="talos"),
     *_rows("rotate the Kubernetes CA", resources.rotate, covers=tokens.ROTATION, kind="kubernetes"),
     *_rows("rotate the token", resources.rotate, covers=tokens.ROTATION, kind="token"),
+    *_rows("rotate the token while a broken worker leaves", resources.rotate, kind="token", is_worker_leaving=True),
     *_rows("sync the manifests", resources.sync_manifests, covers=tokens.MANIFESTS),
     *_rows("create the bootstrap objects", resources.create_bootstrap_objects, covers=tokens.BOOTSTRAP_MANIFESTS),
     *_rows("write the Secrets", resources.write_secrets, covers=tokens.MANIFEST_SECRETS),

@@ -1,15 +1,19 @@
 """The sweep finds each kind of mistake in an operation that was written to have it."""
 
+import asyncio
 import contextlib
+from pathlib import Path
 
 import pytest
 
-from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.lifecycle.errors import OperationError
+from tests.memory_cluster.errors import RpcError
 from tests.sweep.cluster import peer_is_down, populate
 from tests.sweep.faults import Kind
 from tests.sweep.judge import Baseline, Operation
-from tests.sweep.world import Effect, Trial
+from tests.sweep.operations.commands import deploy
+from tests.sweep.world import Effect, Trial, new_world
 
 pytestmark = pytest.mark.slow
 
@@ -62,3 +66,24 @@ def test_operation_that_cannot_be_repeated_is_found():
         await (await client()).reboot()
 
     assert problems_of(only_on_first_boot) == {(Kind.ANSWER_LOST, "the repetition failed: it has rebooted before")}
+
+
+def test_repetition_that_takes_a_begun_step_for_a_finished_one_is_found():
+    async def record_before_acting(client):
+        record = Path("begun")  # Each world has its own folder.
+        if not await asyncio.to_thread(record.exists):
+            await asyncio.to_thread(record.touch)
+            await (await client()).reboot()
+
+    false_success = "repeated with the fault: it succeeded, but this is untrue: cp1 reboots"
+    assert (Kind.NOT_SENT, false_success) in problems_of(record_before_acting)
+
+
+def test_command_that_a_failure_prints_is_the_next_one_to_run():
+    with new_world() as world:
+        memory = deploy(world)
+        memory.fail("Reboot w2", RpcError(Code.PERMISSION_DENIED), times=1)
+        reboot = world.command("reboot", "w1", "w2", "--yes")
+        assert not reboot().is_success
+        assert reboot().is_success
+        assert (memory["w1"].boots, memory["w2"].boots) == (2, 2)

@@ -1,29 +1,43 @@
-"""Whichever remote call fails, an operation either has its effect or says that it has not."""
+"""Whichever remote call fails, an operation and its repetition either have their effect or say that they have not."""
 
 import pytest
 
 from tests.sweep.judge import Baseline
-from tests.sweep.table import OPERATIONS
+from tests.sweep.table import BAD_CHANGES, OPERATIONS
 
-ONE_IN = 50
-every_operation = pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.name)
+ONE_IN = 400
+ONE_IN_BAD_CHANGE = 10
 
 
-def find_problems(baseline, faults):
-    return [f"{fault}: {problem}" for fault in faults for problem in baseline.judge(fault)]
+def each_of(operations):
+    return pytest.mark.parametrize("operation", operations, ids=lambda operation: operation.name)
 
 
 @pytest.mark.slow
-@every_operation
+@each_of(OPERATIONS)
 def test_sample_of_failed_calls_is_never_a_false_success(operation):
     """The sample has every fault of a call that changes a machine or etcd, and a fixed part of the other faults."""
     baseline = Baseline.of(operation)
     sample = [fault for fault in baseline.faults if fault.call.changes_machine or fault.is_in_sample(ONE_IN)]
-    assert find_problems(baseline, sample) == []
+    assert list(baseline.find_problems(sample)) == []
 
 
 @pytest.mark.exhaustive
-@every_operation
+@each_of(OPERATIONS)
 def test_failed_call_is_never_a_false_success(operation):
     baseline = Baseline.of(operation)
-    assert find_problems(baseline, baseline.faults) == []
+    assert list(baseline.find_problems(baseline.faults)) == []
+
+
+@pytest.mark.slow
+@each_of(BAD_CHANGES)
+def test_bad_change_fails_again_and_its_remedy_finishes(operation):
+    assert list(Baseline.of(operation).find_problems([])) == []
+
+
+@pytest.mark.exhaustive
+@each_of(BAD_CHANGES)
+def test_failed_call_neither_hides_a_bad_change_nor_blocks_its_remedy(operation):
+    baseline = Baseline.of(operation)
+    sample = [fault for fault in baseline.faults if fault.is_in_sample(ONE_IN_BAD_CHANGE)]
+    assert list(baseline.find_problems(sample)) == []

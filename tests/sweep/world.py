@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 import io
 import re
+import shlex
+import sys
 import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,27 +13,30 @@ from pathlib import Path
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.prepull import InstallerPullError
 
 from talos_stacks.cli.main import main
-from talos_stacks.clients.kubernetes import DrainError, KubernetesError
-from talos_stacks.clients.talos import NotReady, TalosError, address_map
+from talos_stacks.clients.talos import address_map
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.resources.base import Call
-from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.progress import EventKind, ProgressEvent
+from tests.components.rollout.memory_program import STEP_ERRORS
 from tests.memory_cluster.clock import VirtualClock
 from tests.reports import request_report
 from tests.sweep.faults import FaultyCluster
 from tests.sweep.harms import Harms
 from tests.sweep.sites import record_task_sites
 
-_HOOK_ERRORS = (
-    *(pulumi.RunError, OperationError, RolloutStopped, SnapshotError, InstallerPullError),
-    *(NotReady, TalosError, KubernetesError, DrainError),
-)
-"""Pulumi shows the message of a hook's exception. These have one that is meant for the user."""
+_PRINTED_COMMAND = re.compile(r"(?:run|resume with): talos-stacks (.*)")
+
+
+class _Terminal(io.StringIO):
+    """The user types the name that the prompt asks for, because a printed command has no --yes."""
+
+    def isatty(self):
+        return True
+
+    def readline(self):
+        return re.findall(r"Type (\S+) to continue", sys.stderr.getvalue())[-1]
 
 
 @dataclass(frozen=True)
@@ -58,11 +63,20 @@ class Effect:
 
 @dataclass(frozen=True)
 class Trial:
-    """``assumption`` is the warning with which a guard passes on purpose, because it would otherwise block a repair."""
+    """An operation that is ready to run, as often as the judge likes.
+
+    Attributes:
+        assumption: The warning with which a guard passes on purpose, because it would otherwise block a repair.
+        remedy: What the user does next, if the operation fails although every call works.
+    """
 
     run: Callable[[], Outcome]
     effects: list[Effect]
     assumption: str = ""
+    remedy: "Trial | None" = None
+
+    def is_assuming(self, outcome):
+        return bool(self.assumption) and self.assumption in outcome.result
 
 
 class World:
@@ -92,7 +106,21 @@ class World:
         return code, out.getvalue(), err.getvalue()
 
     def command(self, *arguments):
-        return lambda: outcome_of_command(*self.run_command(*arguments))
+        """If a run prints a command to continue with, the next run is that command."""
+
+        def run():
+            nonlocal arguments
+            code, out, err = self.run_command(*arguments)
+            if printed := _PRINTED_COMMAND.search(f"{err}\n{out}"):
+                arguments = self.paste(printed[1])
+            return outcome_of_command(code, out, err)
+
+        return run
+
+    def paste(self, line):
+        """Return the arguments in a printed command, which the user runs at a terminal."""
+        self.monkeypatch.setattr("sys.stdin", _Terminal())
+        return shlex.split(line)
 
     def provider(self, step, **call):
         """``step(call)`` is a method of one of the provider's resources. Its outputs are part of the result."""
@@ -101,7 +129,7 @@ class World:
 
     def hooks(self, work):
         """``work()`` is a coroutine of the Pulumi program."""
-        return lambda: self._run(work, _HOOK_ERRORS)
+        return lambda: self._run(work, STEP_ERRORS)
 
     def _run(self, work, errors):
         self._warnings.clear()

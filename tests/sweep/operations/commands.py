@@ -1,7 +1,9 @@
 """The commands that call the nodes themselves."""
 
 import os
+import re
 import sys
+from dataclasses import replace
 from unittest.mock import patch
 
 from talos_stacks.health.reconfigure import RECONFIGURE
@@ -83,6 +85,18 @@ def disarm(world):
 
 def member_is_damaged(world):
     world.memory.etcd.alarms.append((world.memory["cp2"].member.id, "CORRUPT"))
+
+
+def follow_advice(world, refused):
+    """The user runs the command that the refusal names, and then the refused one again."""
+    trial = refused(world)
+
+    def run():
+        advice = re.search(r"run `talos-stacks ([^`]*)`", trial.run().result)[1]
+        outcome = world.command(*world.paste(advice))()
+        return trial.run() if outcome.is_success else outcome
+
+    return replace(trial, remedy=replace(trial, run=run))
 
 
 def restore(world, has_new_machine):

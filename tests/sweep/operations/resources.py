@@ -124,7 +124,7 @@ def _authorities(kind):
     return generate(datetime.now(UTC)), generate(datetime.now(UTC))
 
 
-def rotate(world, kind):
+def rotate(world, kind, is_worker_leaving=False):
     memory = populate(world, 1, 1)
     history = {name: _authorities(name)[: 1 + (name == kind)] for name in ("talos", "kubernetes")}
     talos, kubernetes = ({"crt": encode_pem(pairs[0].crt), "key": ""} for pairs in history.values())
@@ -133,15 +133,21 @@ def rotate(world, kind):
     secrets = memory.kubernetes.objects["secrets"]
     memory.kubernetes.add("secrets", {"metadata": {"name": "bootstrap-token-oldold", "namespace": "kube-system"}})
     nodes = {name: {"node": name, "address": it.address, "leaves": False} for name, it in memory.machines.items()}
+    if is_worker_leaving:  # Its kubelet is broken, so the update retires or replaces it.
+        nodes["w1"]["leaves"] = True
+        memory.defects.kubelet.add("worker")
     inputs = {f"{name}Pairs": list(map(asdict, pairs)) for name, pairs in history.items()}
     inputs |= {"controlPlanes": [nodes["cp1"]], "workers": [nodes["w1"]], "timeout": TIMEOUT}
     inputs["tokens"] = [_OLD_TOKEN, _NEW_TOKEN] if kind == "token" else [_OLD_TOKEN]
     old, new = inputs["tokens"] if kind == "token" else (encode_pem(pair.crt) for pair in history[kind])
 
     def is_rotated():
-        return all(new in machine.config and old not in machine.config for machine in memory.machines.values())
+        configs = [memory[name].config for name in nodes if not nodes[name]["leaves"]]
+        return all(new in config and old not in config for config in configs)
 
-    effects = [Effect("every node has only the new secret", is_rotated), *in_service(memory, "cp1", "w1")]
+    effects = [Effect("every node has only the new secret", is_rotated)]
+    if not is_worker_leaving:
+        effects += in_service(memory, "cp1", "w1")
     if kind == "token":
         effects.append(Effect("only the new token is valid", lambda: [*secrets] == ["bootstrap-token-newnew"]))
     return Trial(_update(world, tokens.ROTATION, inputs), effects)

@@ -17,10 +17,13 @@ from talos_stacks.components.rollout.dead_member import remove_dead_member
 from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.clients.talos.gen.resources_pb2 import AddressStatusSpec, LinkStatusSpec
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, with_image
+from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.node.early_config import MARK
-from talos_stacks.machinery import parse_configuration
+from talos_stacks.machinery.sections import parse_shared
+from talos_stacks.pulumi_state.begun_update import BegunUpdate
+from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import NEEDS_REBOOT, MemoryStack, config_of
 from tests.lifecycle.node.outages import NEW_VERSION, mark_upgrade
 from tests.memory_cluster.calls import ALWAYS
@@ -43,6 +46,8 @@ class Updates(MemoryStack):
         self._done = set()
         self._current = None
         add_application(self.deploy(control_planes, workers))
+        for machine in self.memory.machines.values():
+            _label_node(machine)
 
     def trial(self, steps, effects, *patches, **settings):
         """``steps`` has pairs of a node and the name of a method."""
@@ -52,14 +57,17 @@ class Updates(MemoryStack):
             changed = {name for name, step in steps if step == "apply_config"}
             for name in self.state.nodes.keys() - changed:
                 self.rollout.registry.configs[name] = pulumi.Output.from_input(self.state.nodes[name].text)
-            await self.rollout.remove_leftover_cordons(is_early=True)
+            previous = self.state
+            configs = {name: await self.rollout.registry.config_of(name) for name in self.memory.machines}
+            self.state = replace(previous, begun=UpdateRecord(previous, self.topology, configs).begin())
+            await run_program(self.rollout, self.topology, previous, self.memory.credentials, take_steps)
+            self.state = replace(self.state, begun=BegunUpdate())
+
+        async def take_steps():
             for self._current in steps:
                 if self._current not in self._done:
                     name, step = self._current
                     await getattr(self, step)(name)
-            await self.rollout.remove_leftover_cordons()
-            await self.rollout.report_faults()
-            await self.rollout.workload.finish()
 
         names = dict.fromkeys(name for name, _ in steps)
         return Trial(self._world.hooks(update), [*effects, *in_service(self.memory, *names)])
@@ -113,6 +121,11 @@ class Updates(MemoryStack):
                 self.state.releases[name] = self.state.releases[name]._replace(version=NEW_VERSION)
 
         await super()._step(hooks, args, record)
+
+
+def _label_node(machine):
+    labels = parse_shared(machine.config).find("machine", "nodeLabels")
+    machine.cluster.workloads.label(machine.name, **labels or {})
 
 
 def apply(world, names, patch):
@@ -195,8 +208,7 @@ def join(world, name):
 
     def register_with_labels(machine):
         register(machine)
-        labels = parse_configuration(machine.config).find("machine", "nodeLabels")
-        memory.workloads.label(machine.name, **labels or {})
+        _label_node(machine)
 
     memory.kubernetes.register = register_with_labels
     trial = stack.trial([(name, "apply_config")], [stack.has_config(name)])
