@@ -96,6 +96,12 @@ def find_credential_problem(stack: PulumiStack) -> AccessProblem | None:
     return asyncio.run(find_access_problem(current))
 
 
+def unstored_logins(stack: PulumiStack) -> dict[str, Inputs]:
+    """Return the logins that `store_credentials` would give the providers, by URN."""
+    state = StateIndex.of_deployment(_decrypted_deployment(stack))
+    return _replaced_logins(stack, state) if own_providers(state) else {}
+
+
 def _decrypted_deployment(stack: PulumiStack) -> Mapping[str, Any]:
     result = stack.run("stack", "export", "--show-secrets")
     return {} if result.returncode else parse_json(result.stdout).get("deployment") or {}

@@ -13,6 +13,7 @@ from urllib.parse import urlencode
 from talos_stacks.clients.openstack import CloudError, Session, require_success
 from talos_stacks.platform_clients import deployed_openstack_login, platform_client
 from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli.orphans import OrphanError, decrypted_config
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 
@@ -20,17 +21,20 @@ _SECRET_CONFIG = f"{PROJECT}:openstackSecret"
 _POLL_INTERVAL, _DELETE_TIMEOUT = 1.0, 300.0  # seconds
 
 
-def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
-    """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
+def delete_orphan(stack: PulumiStack, resource: Resource, state: StateIndex | None = None) -> str:
+    """Delete the orphan of a pending ``resource`` and describe the outcome. Raises OrphanError.
+
+    The result is "" if the orphan cannot be identified. ``state`` takes the place of the stored state.
+    """
     pending = StateResource.of(resource)
     inputs, kind = pending.inputs, pending.kind
     if kind not in ("Instance", "Port"):
         return ""
-    resources = StateIndex.of_deployment(stack.deployment())
+    resources = state or StateIndex.of_deployment(stack.deployment())
     known_ids = {str(item.id) for item in resources}
     groups = inputs.get("securityGroupIds") or [hints.get("group") for hints in inputs.get("schedulerHints") or ()]
     group = next((group for group in groups if group in known_ids), None)
-    secret = stack.config("--show-secrets").get(_SECRET_CONFIG, {}).get("value")
+    secret = decrypted_config(stack).get(_SECRET_CONFIG, {}).get("value")
     login = deployed_openstack_login(resources.provider_inputs(pending), secret) if secret else None
     if not group or login is None:
         return ""
@@ -38,7 +42,7 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
     try:
         count = asyncio.run(delete(platform_client(login, resources), group, inputs["name"], known_ids))
     except CloudError as error:
-        return f"it may exist in OpenStack and could not be deleted: {error}"
+        raise OrphanError(f"it may exist in OpenStack and could not be deleted: {error}") from None
     return "it existed in OpenStack and was deleted" if count else "it does not exist in OpenStack"
 
 

@@ -13,6 +13,7 @@ from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.invocation import Invocation
 from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.lock_holders import ForeignLockError
+from talos_stacks.pulumi_cli.orphans import OrphanError
 from talos_stacks.pulumi_cli.port_forwards import (
     PortForwards,
     Purpose,
@@ -115,11 +116,17 @@ def close_leftover_ports(stack: PulumiStack, *, is_locked: bool = False) -> int:
 
 @contextlib.contextmanager
 def closing_ports_if_locked(stack: PulumiStack) -> Iterator[None]:
-    """Close the leftover ports if a lock from another machine stops the block. Its leases protect a running update."""
+    """Close the leftover ports if a lock from another machine, or an orphan, stops the block.
+
+    The leases protect the ports of a running update.
+    """
     try:
         yield
     except ForeignLockError:
         close_leftover_ports(stack, is_locked=True)
+        raise
+    except OrphanError:
+        close_leftover_ports(stack)
         raise
 
 

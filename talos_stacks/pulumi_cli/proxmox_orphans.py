@@ -15,6 +15,7 @@ from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.machinery.values import get
 from talos_stacks.platform_clients import deployed_proxmox_login, platform_client
 from talos_stacks.project import PROJECT, is_simulated
+from talos_stacks.pulumi_cli.orphans import OrphanError, decrypted_config
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 from talos_stacks.pulumi_state.vm_uuids import known_uuids
@@ -24,14 +25,18 @@ _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
 """The inputs that identify the VM."""
 
 
-def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
-    """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
+def delete_orphan(stack: PulumiStack, resource: Resource, state: StateIndex | None = None) -> str:
+    """Delete the orphan of a pending ``resource`` and describe the outcome. Raises OrphanError.
+
+    The result is "" if the orphan cannot be identified. ``state`` takes the place of the stored state.
+    """
     pending = StateResource.of(resource)
     inputs = pending.inputs
     # A lab's Proxmox VE API deletes nothing.
     if is_simulated() or pending.kind != "VmLegacy" or not all(inputs.get(key) for key in _IDENTITY):
         return ""
-    resources, config = StateIndex.of_deployment(stack.deployment()), stack.config("--show-secrets")
+    resources = state or StateIndex.of_deployment(stack.deployment())
+    config = decrypted_config(stack)
     if not _is_unclaimed(inputs, resources) or _is_adopted(pending, config):
         return ""
     token = get(config, f"{PROJECT}:proxmoxApiToken", "value")
@@ -45,7 +50,7 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
         reason = str(error)
     except TimeoutError:
         reason = f"it is still busy after {_TIMEOUT:.0f} s"
-    return f"it may exist in Proxmox VE as VM {int(inputs['vmId'])} and could not be deleted: {reason}"
+    raise OrphanError(f"it may exist in Proxmox VE as VM {int(inputs['vmId'])} and could not be deleted: {reason}")
 
 
 def _is_unclaimed(inputs: Mapping[str, Any], resources: StateIndex) -> bool:

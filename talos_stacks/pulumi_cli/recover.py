@@ -5,27 +5,36 @@ import os
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.credential_hints import MANUAL, REPLACE_HINT
 from talos_stacks.pulumi_cli.help_page import HelpParser
-from talos_stacks.pulumi_cli.lock_holders import LockHolder, blocking_holders, holders_in_files, require_dead_holders
+from talos_stacks.pulumi_cli.lock_holders import (
+    LockHolder,
+    blocking_holders,
+    current_holders,
+    holders_in_files,
+    require_dead_holders,
+)
+from talos_stacks.pulumi_cli.orphans import OrphanError
+from talos_stacks.pulumi_cli.pending_operations import can_leave_orphan as can_leave_orphan  # a released name
+from talos_stacks.pulumi_cli.pending_operations import clean_up, has_orphans, require_access_to_orphans
+from talos_stacks.pulumi_cli.pending_operations import clean_up_operation as clean_up_operation  # a released name
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.state_copy import save_copy
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
 from talos_stacks.pulumi_cli.wrapping import write_message
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.leftovers import Leftovers
 
 if TYPE_CHECKING:
     from talos_stacks.pulumi_cli.state_backups import StateBackup
 
 ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
-not store in the state, and removes the update's lock. It stops if the update may still be running.
+not store in the state, and removes the update's lock. It stops if the update may still be running, and fails if
+such a VM cannot be deleted.
 
 The command also clears pending operations, and closes gateway ports that were left open. No resource is dropped from
 the state. In CI, removing a lock always needs --force. At the end, it uncordons the healthy nodes that an
@@ -39,28 +48,6 @@ If the state is corrupt or missing, the command lists the backups that Pulumi ke
 them."""
 NodeRecovery = Callable[[PulumiStack], list[str]]
 """Cleans up on the nodes of a stack, and returns one line per action."""
-_REPEATABLE = {
-    "pulumi",
-    "talos",
-    "talos-stacks",
-    tokens.BOOTSTRAP_MANIFESTS,
-    tokens.DEPARTURE,
-    tokens.GUARD,
-    tokens.IMAGE_FILE,
-    tokens.KUBERNETES,
-    tokens.MANIFESTS,
-    tokens.MANIFEST_SECRETS,
-    tokens.MEMBERSHIP,
-    tokens.PASSWORD,
-    tokens.RELEASE,
-    tokens.ROTATED_SECRETS,
-    tokens.ROTATION,
-    tokens.TALOS_ACCESS,
-}
-"""The packages and types whose creation can be repeated without duplicating anything outside the state.
-
-Secrets, schematics and machine configs come out the same, a bootstrap is checked for first, and a kubeconfig is only
-read. The lifecycle resources resume from what they observe, and an image file is reused or overwritten."""
 
 
 def recover(stack: PulumiStack, force: bool, restore: str = "", *, may_leave_orphans: bool = False) -> list[str]:
@@ -69,7 +56,7 @@ def recover(stack: PulumiStack, force: bool, restore: str = "", *, may_leave_orp
     Args:
         force: Assume that a lock holder is dead if this host cannot check.
         restore: ``yes`` restores the newest backup if the state is unreadable. A timestamp always restores that backup.
-        may_leave_orphans: Clear the pending operations even if the platform does not answer.
+        may_leave_orphans: Clear the pending operations even if their orphans cannot be deleted.
     """
     url = stack.backend_url()
     actions = _remove_partial_files(stack, url, force)
@@ -78,9 +65,10 @@ def recover(stack: PulumiStack, force: bool, restore: str = "", *, may_leave_orp
         actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
     try:
         deployment = _export(stack)
-        _require_access_to_orphans(stack, deployment, may_leave_orphans=may_leave_orphans)
+        require_access_to_orphans(stack, deployment, force=force, may_leave_orphans=may_leave_orphans)
         if Leftovers(deployment).is_state_invalid:  # Pulumi would clear nothing in it
-            actions += _repair(stack, deployment, force)
+            actions += _repair_invalid(stack, deployment, force=force, may_leave_orphans=may_leave_orphans)
+            deployment = stack.deployment()
         holders = _clear_pending(stack, deployment)
     except PulumiError as error:
         if not (CORRUPT_STATE.search(str(error)) or NO_STACK.search(str(error))):
@@ -98,46 +86,39 @@ def recover(stack: PulumiStack, force: bool, restore: str = "", *, may_leave_orp
         deployment = stack.deployment()  # the interrupted update may have written again since the first export
         if _clear_pending(stack, deployment) is not None:
             raise _new_update_error(stack)
-    if operations := deployment.get("pending_operations"):
-        actions += _clean_up(stack, operations)
+    if deployment.get("pending_operations"):
+        actions += _finish_pending(stack, deployment, may_leave_orphans=may_leave_orphans)
     if Leftovers(deployment):  # Only now is it known that no update runs.
         actions += _repair(stack, stack.deployment(), force=False)
     return actions
 
 
-def _require_access_to_orphans(stack: PulumiStack, deployment: dict[str, Any], *, may_leave_orphans: bool) -> None:
-    """Raise PulumiError unless the platform accepts the credential. No later run finds a cleared operation's orphan."""
-    if not any(map(can_leave_orphan, deployment.get("pending_operations") or ())):
-        return
-    from talos_stacks.pulumi_cli.credentials import find_credential_problem  # slow to import
-
-    problem = find_credential_problem(stack)
-    if problem is None:
-        return
-    message = f"{problem.message}, so what the last update of {stack.name} was creating cannot be cleaned up"
-    if problem.is_denied:
-        raise PulumiError(f"{message}; {REPLACE_HINT}, and run this command again ({MANUAL})")
-    if not may_leave_orphans:
-        raise PulumiError(
-            f"{message}; try again when the platform answers. If you cannot wait, run"
-            f" `talos-stacks recover --stack {stack.name} --leave-orphans`, and delete what it names yourself"
-        )
-
-
-def can_leave_orphan(operation: dict[str, Any]) -> bool:
-    """Return whether a pending operation may have created something that the state lacks."""
-    resource = StateResource.of(operation["resource"])
-    return operation["type"] == "creating" and _REPEATABLE.isdisjoint((resource.package, resource.type))
-
-
-def _clean_up(stack: PulumiStack, operations: Sequence[dict[str, Any]]) -> list[str]:
-    """Delete the orphans of cleared operations with the current credentials, and return one line per action."""
-    actions = []
-    with suppress(PulumiError):  # The state no longer has the operations, so each must still be reported.
+def _finish_pending(stack: PulumiStack, deployment: dict[str, Any], *, may_leave_orphans: bool) -> list[str]:
+    """Delete the orphans, and only then clear their operations, without which no later run would find them."""
+    try:
+        actions = clean_up(stack, deployment, may_leave_orphans=may_leave_orphans)
+    except OrphanError as error:
+        raise OrphanError(
+            f"{error}\nIt stays pending, so remove the cause and run this command again. If you cannot wait, run"
+            f" `talos-stacks recover --stack {stack.name} --leave-orphans`, and delete it yourself"
+        ) from None
+    if has_orphans(deployment) and _refresh_root(stack, deployment, "--clear-pending-creates") is not None:
+        raise _new_update_error(stack)
+    with suppress(PulumiError):  # The next step that needs the credentials reports this.
         actions += _store_credentials(stack)
-    for operation in operations:
-        actions += clean_up_operation(stack, operation)
     return actions
+
+
+def _repair_invalid(
+    stack: PulumiStack, deployment: dict[str, Any], *, force: bool, may_leave_orphans: bool
+) -> list[str]:
+    """Repair a state that Pulumi does not load. Only its import shows that no update runs, and it drops operations."""
+    actions = _repair(stack, deployment, force)
+    try:
+        return [*actions, *clean_up(stack, deployment, may_leave_orphans=may_leave_orphans)]
+    except OrphanError as error:
+        hint = "No later run finds it, so delete it yourself before the next update"
+        raise OrphanError("\n".join([*actions, str(error), hint])) from None
 
 
 def _store_credentials(stack: PulumiStack) -> list[str]:
@@ -167,11 +148,20 @@ def _repair(stack: PulumiStack, deployment: dict[str, Any], force: bool) -> list
 
 
 def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockHolder] | None:
-    """Clear pending operations and return None. If the stack is locked, return the holders that the backend names."""
+    """Clear the pending operations unless they may have orphans. Return the holders of the stack's lock, or None."""
+    if not has_orphans(deployment):
+        return _refresh_root(stack, deployment, "--clear-pending-creates")
+    if stack.backend_url().startswith(SCHEME):
+        return current_holders(stack) or None
+    return _refresh_root(stack, deployment, "--skip-pending-creates")  # Only Pulumi is sure to see this lock.
+
+
+def _refresh_root(stack: PulumiStack, deployment: dict[str, Any], option: str) -> list[LockHolder] | None:
+    """Refresh no resource, and return None. If the stack is locked, return the holders that the backend names."""
     # Without a target, every resource would be refreshed, and any that its provider cannot find would be dropped.
     roots = StateIndex.of_deployment(deployment).recorded(tokens.STACK).values()
     targets = [argument for root in roots for argument in ("--target", root.urn)]
-    result = stack.run("refresh", "--yes", "--skip-preview", "--clear-pending-creates", "--run-program=false", *targets)
+    result = stack.run("refresh", "--yes", "--skip-preview", option, "--run-program=false", *targets)
     if result.returncode == 0:
         return None
     output = combined_output(result)
@@ -284,31 +274,6 @@ def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str
     return [f"removed a partially written file: {path}" for path in partial]
 
 
-def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[str]:
-    """Describe a cleared pending operation, and delete the resource it orphaned if that can be identified."""
-    resource = StateResource.of(operation["resource"])
-    lines = [f"no longer pending, interrupted while {operation['type']}: {resource.type} {resource.name}"]
-    if can_leave_orphan(operation):
-        lines.append(f"  {_handle_orphan(stack, operation['resource'])}")
-    return lines
-
-
-def _handle_orphan(stack: PulumiStack, entry: Resource) -> str:
-    from talos_stacks.topology.platforms import PLATFORMS  # slow to import, like the modules that delete orphans
-
-    resource = StateResource.of(entry)
-    for kind in PLATFORMS.values():
-        if kind.provider and resource.package == kind.provider.package:
-            module = import_module(f".{kind.module_name}_orphans", __package__)
-            if outcome := module.delete_orphan(stack, entry):
-                return str(outcome)
-    return (
-        "it may exist without being in the state; if the next update reports that it already exists, check that the"
-        " interrupted update created it, because one that was there before may have data. Only if it did,"
-        f" delete this {resource.kind} on the platform and run the update again"
-    )
-
-
 def parser(default_stack: str | None) -> argparse.ArgumentParser:
     """Build the argument parser. Without a default, --stack is required."""
     command = HelpParser(
@@ -335,7 +300,7 @@ def add_options(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--leave-orphans",
         action="store_true",
-        help="continue if the platform does not answer, although what the update was creating may then stay there",
+        help="continue if what the update was creating cannot be deleted, although it may then stay on the platform",
     )
     command.add_argument(
         "--restore",

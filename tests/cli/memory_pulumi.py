@@ -55,7 +55,7 @@ class MemoryPulumi:
         self.before = {}
         """For a command, what happens just before each of its next runs."""
         self.steps = {}
-        """For a command that changes resources, a function that takes its launch, and returns an error or None."""
+        """For a preview or a command that writes, a function that takes its launch, and returns an error or None."""
         self.tags = {}
         self.previews = 0
         self.writes = []
@@ -112,15 +112,21 @@ class MemoryPulumi:
             case ["stack", "--show-name", *_]:
                 self._load()
                 return ""
+            case ["stack", "history", *_]:
+                return "[]"
             case ["preview", *flags]:
-                if flags[:1] == ["--save-plan"]:
-                    Path(flags[1]).write_text('{"resourcePlans": {}}')
-                self.previews += 1
-                return json.dumps(self.preview)
+                self._take_steps(launch)
+                return self._preview(flags)
         self._write(launch.command[1:], stdin)
         self.writes.append(launch)
         self._take_steps(launch)
         return ""
+
+    def _preview(self, flags):
+        if flags[:1] == ["--save-plan"]:
+            Path(flags[1]).write_text('{"resourcePlans": {}}')
+        self.previews += 1
+        return json.dumps(self.preview)
 
     def _send_report(self, launch):
         if file := launch.environment.get(INPUTS_REPORT):
@@ -153,7 +159,7 @@ class MemoryPulumi:
                 self._take_lock()
                 assert self.state != MISSING
                 self.state = {"resources": json.loads(stdin)["deployment"]["resources"]}
-            case ["refresh", *flags] if "--clear-pending-creates" in flags:
+            case ["refresh", *flags] if {"--clear-pending-creates", "--skip-pending-creates"} & {*flags}:
                 self._clear_pending(flags)
             case ["up" | "refresh" | "destroy", *_] | ["state", "unprotect", *_]:
                 self._take_lock()
@@ -172,7 +178,10 @@ class MemoryPulumi:
         self._take_lock()
         if roots := [item["urn"] for item in resources if item["type"] == tokens.STACK]:
             assert flags[flags.index("--target") + 1] == roots[0], "it may drop resources"
+        creations = [item for item in self.state.get("pending_operations", ()) if item["type"] == "creating"]
         self.state = {"resources": resources}
+        if creations and "--skip-pending-creates" in flags:
+            self.pending = creations
 
     def _load(self):
         if isinstance(self.state, str):

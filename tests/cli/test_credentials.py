@@ -20,7 +20,15 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients import scaleway
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.program_report import report_file
-from talos_stacks.pulumi_cli import command, credentials, platform_access, port_access, recover, update_preview
+from talos_stacks.pulumi_cli import (
+    command,
+    credentials,
+    openstack_orphans,
+    platform_access,
+    port_access,
+    recover,
+    update_preview,
+)
 from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.preview import PulumiPreview, Step
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -329,11 +337,17 @@ def test_revoked_credential_of_an_old_checkout_is_not_stored(scene):
 @on("openstack")
 def test_only_recover_drops_pending_operations_and_it_cleans_up_with_the_new_credential(scene, monkeypatch):
     scene.replace()
-    scene.pending = [{"type": "creating", "resource": scene.resources[-1]}]
+    machine = next(item for item in scene.resources if item["type"] in tokens.MACHINES)
+    provider = next(item for item in scene.resources if item["type"] == "pulumi:providers:openstack")
+    machine["provider"] = f"{provider['urn']}::{provider['id']}"
+    scene.pending = [{"type": "creating", "resource": machine}]
     with pytest.raises(PulumiError, match="talos-stacks recover"):
         credentials.store_credentials(STACK)
-    monkeypatch.setattr(recover, "clean_up_operation", lambda *_: [f"after {len(scene.imports)} import"])
-    assert "after 1 import" in recover.recover(STACK, force=False)
+    monkeypatch.setattr(openstack_orphans, "platform_client", client := Mock())
+    monkeypatch.setattr(openstack_orphans, "_delete_servers", AsyncMock(return_value=1))
+    recover.recover(STACK, force=False)
+    login = vars(client.call_args.args[0]).values()
+    assert "a" * 32 in str(login) and scene.secret in str(login) and len(scene.imports) == 1 and not scene.pending
 
 
 def test_orphan_stays_pending_until_a_credential_can_delete_it(scene, monkeypatch):

@@ -123,10 +123,16 @@ async def delete_server(client: Client, zone: str, server_id: str) -> None:
         await client.delete(path)
     else:
         await client.post(f"{path}/action", {"action": "terminate"})
-    await _poll(client, path, lambda _: False)
-    root = f"/block/v1/zones/{zone}/volumes/{server['volumes'][_ROOT_SLOT]['id']}"
-    if await _poll(client, root, lambda volume: volume["status"] == "available"):
-        await client.delete(root)
+    volume_id = server["volumes"][_ROOT_SLOT]["id"]
+    root = f"/block/v1/zones/{zone}/volumes/{volume_id}"
+    try:
+        await _poll(client, path, lambda _: False)
+        if await _poll(client, root, lambda volume: volume["status"] == "available"):
+            await client.delete(root)
+    except ScalewayError as error:
+        # Once the Instance is gone, nothing leads a later run to the volume.
+        cause = str(error).removeprefix("Scaleway: ")
+        raise ScalewayError(error.status, f"delete its root volume {volume_id} yourself: {cause}") from None
 
 
 async def _poll(client: Client, path: str, is_ready: Callable[[dict[str, Any]], bool]) -> dict[str, Any] | None:

@@ -10,6 +10,7 @@ from talos_stacks.clients.scaleway import Client, ScalewayError, instances
 from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, PortForward, default_routes
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
+from talos_stacks.pulumi_cli.orphans import OrphanError
 from talos_stacks.pulumi_cli.scaleway_orphans import delete_orphan
 from tests.advice.reading import named_in
 from tests.contract.scaleway.recordings import (
@@ -119,6 +120,15 @@ async def test_error_has_the_status_and_scaleway_message(play: Play, name: str, 
     with pytest.raises(ScalewayError, match=r"^Scaleway: resource is not found$") as caught:
         await Client("key").get(missing.url.path)
     assert caught.value.status == 404
+
+
+def test_root_volume_that_outlives_its_orphaned_instance_is_named(play: Play) -> None:
+    (terminate,) = (item for item in find(NIC, "POST", "action") if item.sent == {"action": "terminate"})
+    running, *ending = cassette(NIC)[cassette(NIC).index(terminate) - 1 :]
+    failing = [replace(item, status=403, body={}) if item.method == "DELETE" else item for item in ending]
+    play([tagged(running.as_list("servers", "server")), running, *failing])
+    with pytest.raises(OrphanError, match=running.body["server"]["volumes"]["0"]["id"]):
+        delete_orphan(InterruptedStack(), pending("Server", name=running.body["server"]["name"]))
 
 
 def test_orphaned_instance_is_terminated_with_its_root_volume(play: Play) -> None:

@@ -10,6 +10,7 @@ from talos_stacks.deployed.vm_identity import MANUAL, VmIdentity, forget_command
 from talos_stacks.findings import did_you_mean
 from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
+from talos_stacks.pulumi_cli.pending_operations import has_orphans
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex, StateResource
 from talos_stacks.pulumi_state.vm_uuids import with_accepted_uuid
@@ -66,7 +67,13 @@ def accept_vm(stack: StackRef, target: PulumiStack, name: str) -> int:
 def _read(stack: StackRef, target: PulumiStack, name: str, option: str) -> tuple[StateIndex, StateResource]:
     with as_cli_error():
         require_unlocked(target)
-        target.reject_newer_state()
+        deployment = target.deployment()
+        target.reject_newer_state(deployment)
+        if has_orphans(deployment):  # An import of the state would drop their operations.
+            raise CliError(
+                f"nothing was changed, because an update of {stack.name} was interrupted; first run"
+                f" `talos-stacks recover --stack {stack.name}`"
+            )
         for action in store_credentials(target):
             print_result(action)
     state = StateIndex(backend.decrypted_resources(stack))

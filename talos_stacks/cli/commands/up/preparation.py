@@ -14,6 +14,7 @@ from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
+from talos_stacks.pulumi_cli.pending_operations import can_leave_orphan
 from talos_stacks.pulumi_cli.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
@@ -62,7 +63,7 @@ def recover_dead_update(target: PulumiStack, *, yes: bool) -> None:
         ask(f"Recover {target.name}?", refusal, yes=yes)
 
     operations = [] if yes else pending_operations(target)
-    if any(map(recover.can_leave_orphan, operations)):
+    if any(map(can_leave_orphan, operations)):
         confirm_recovery(target, operations, confirm)
     with closing_ports_if_locked(target):
         actions = recover.recover(target, force=False)
