@@ -33,14 +33,16 @@ def flag_values(arguments: Iterable[str], *flags: str) -> list[str]:
     return [value for flag, value in parse_arguments(arguments) if flag in flags]
 
 
-def without_flag(arguments: Iterable[str], flag: str) -> list[str]:
-    """Return the arguments without a long flag and its value."""
+def without_flag(arguments: Iterable[str], flag: str, value: str | None = None) -> list[str]:
+    """Return the arguments without a long flag and its value, or only without the flags that have this ``value``."""
     kept = []
     words = iter(arguments)
     for word in words:
         if word == flag:
-            next(words, None)
-        elif not word.startswith(f"{flag}="):
+            given = next(words, "")
+            if value not in (None, given):
+                kept += [word, given]
+        elif not word.startswith(f"{flag}=") or value not in (None, word.partition("=")[2]):
             kept.append(word)
     return kept
 

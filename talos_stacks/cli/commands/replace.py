@@ -50,17 +50,19 @@ def run(options: argparse.Namespace) -> int:
     stack, node = selected_stack(options), options.node
     environment = power_cycle_environment(stack, [node] if options.power_cycle else [])
     state = open_stack(stack, yes=options.yes, may_create=False)
-    _require_in_state(stack, state, node)
+    marker = ReplacementMarker(pulumi.pulumi_stack(stack), node)
+    unfinished_since = marker.unfinished_since()
+    if unfinished_since is None:  # Otherwise the replacement may have deleted all that the node had in the state.
+        _require_in_state(stack, state, node)
     deployed = DeployedCluster.of(state)
     if not deployed.is_bootstrapped:
         environment |= _before_bootstrap(stack, deployed)
 
-    marker = ReplacementMarker(pulumi.pulumi_stack(stack), node)
-    began = None if options.again else marker.unfinished_since()
+    began = None if options.again else unfinished_since
     urns = urns_to_replace(state, node, began)
     if urns:
         pulumi.migrate_state(stack)
-    else:
+    elif node in state.replacement_urns():
         print_result(f"==> resuming the replacement of {node}; its new machine is kept, unless you add --again")
     flags = ["--message", marker.message, *(word for urn in urns for word in ("--replace", urn))]
     command = resume_command(stack, options.project, ["replace", node])

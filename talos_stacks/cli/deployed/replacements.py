@@ -55,7 +55,7 @@ class ReplacementMarker:
 
 def urns_to_replace(state: StateIndex, node: str, began: datetime | None) -> list[str]:
     """Return the node's resources to replace, without those that the replacement which ``began`` has created."""
-    urns = state.replacement_urns()[node]
+    urns = state.replacement_urns().get(node, [])
     if began is None:
         return urns
     working = (item for item in state if item.exists and not item.creation_error)

@@ -31,8 +31,9 @@ from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS
 from talos_stacks.pulumi_cli.credentials import store_credentials
 from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.flags import without_flag
+from talos_stacks.pulumi_cli.replace_targets import named_for_replacement, tolerating_deletion
 from talos_stacks.pulumi_cli.saved_erasures import require_saved
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
@@ -87,6 +88,8 @@ class PlannedUpdate:
     """Those of ``lines`` that a summary of several stacks does not have."""
     needs_nodes: bool = False
     """Whether the state makes a preview query the nodes."""
+    replaced: Sequence[StateResource] = ()
+    """The resources that the request names with ``--replace``, as they were before the update."""
 
     @property
     def has_steps(self) -> bool:
@@ -132,10 +135,11 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
 
     ``state`` is the result of ``open_stack``, if the caller has needed that to build the request.
     """
-    stack, flags = request.stack, [*request.flags]
+    stack = request.stack
     if state is None:
         state = open_stack(stack, yes=request.yes)
     state = revoke_unused_consent(stack, state)
+    flags = tolerating_deletion(request.flags, state)
     is_resumed = has_unfinished_update(state)
     if request.refresh or needs_refresh(state):
         flags.append("--refresh")
@@ -148,6 +152,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         is_resumed=is_resumed,
         is_first=stack.has_cluster and not state.cluster.only(tokens.KUBECONFIG),
         needs_nodes=needs_nodes_for_preview(state),
+        replaced=named_for_replacement(request.flags, state),
     )
     if request.skip_preview:
         return _without_preview(plan)

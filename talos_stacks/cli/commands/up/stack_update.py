@@ -4,6 +4,7 @@ A command for several stacks calls the parts itself: ``plan_update`` and ``show_
 and then ``require_unchanged`` and ``apply_update`` for each.
 """
 
+import shlex
 import sys
 import time
 from collections.abc import Callable
@@ -29,9 +30,11 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.health.polling import assume
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.flags import flag_values, without_flag
 from talos_stacks.pulumi_cli.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.port_access import closing_ports_if_locked
+from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_cli.stack_errors import LOCKED
 from talos_stacks.pulumi_state import StateIndex
 
@@ -98,7 +101,8 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
         on_unverified()
     if plan.has_steps or result.code:
         held = list(plan.changes.rollout.held) if plan.changes else []
-        lines = [*summary.lines(stack.name, result, time.monotonic() - started, log, request.command, held)]
+        command = _resuming_command(plan) if result.code else request.command
+        lines = [*summary.lines(stack.name, result, time.monotonic() - started, log, command, held)]
     else:
         lines = [summary.without_changes(stack.name, result)]
     if plan.is_first and plan.has_steps and not result.code:
@@ -108,6 +112,26 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
     for line in lines:
         print_result(line)
     return exit_code(result)
+
+
+def _resuming_command(plan: PlannedUpdate) -> str:
+    """Return the request's command without ``--replace`` for the resources that the update has deleted.
+
+    Pulumi would reject such a URN, or erase the successor.
+    """
+    command = plan.request.command
+    words = shlex.split(command)
+    if not plan.replaced or not flag_values(words, "--replace"):
+        return command
+    try:
+        state = StateIndex.of_deployment(pulumi_stack(plan.request.stack).deployment())
+    except PulumiError:
+        return command
+    remaining = {(item.urn, item.created) for item in state if item.exists}
+    for item in plan.replaced:
+        if (item.urn, item.created) not in remaining:
+            words = without_flag(words, "--replace", item.urn)
+    return shlex.join(words)
 
 
 def _end_without_update(plan: PlannedUpdate) -> None:

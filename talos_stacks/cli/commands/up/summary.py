@@ -43,14 +43,14 @@ def lines(
     yield keep_whole(f"  {'log':{_TITLE_WIDTH}}{log}")
     if code == TIME_LIMIT_REACHED:
         yield f"To continue, run: {command}"
-        if "--replace" in command or "--target-replace" in command:
-            yield "First remove the finished nodes from that command, or it erases them again."
     elif code == INTERRUPTED:
         yield f"To resume, run: {command}"
     elif code:
         yield f"{colorize('error:', 'red')} {printable(result.cause)}"
         yield from next_steps(result.cause) or credential_hints(result.cause)
         yield f"Remove the cause, then resume with: {command}"
+    if code and ("--target-replace" in command or ("--replace" in command and "*" in command)):
+        yield "First remove the finished nodes from that command, or it erases them again."
 
 
 def without_changes(stack: str, result: UpdateResult) -> str:
