@@ -21,7 +21,13 @@ class SimulatorClient:
         self._socket = socket
 
     async def create(self, hardware: Mapping[str, Any]) -> None:
-        """Create a machine and start booting it."""
+        """Create a machine and start booting it.
+
+        The lab has one machine for each name. One that is off gives way, as after the deletion of its VM by hand.
+        """
+        for other in await self._send(control.list_machines):
+            if (other["name"], other["platform"], other["stage"]) == (hardware["name"], hardware["platform"], "off"):
+                await self._send(control.delete_machine, other["uuid"])
         await self._send(control.create_machine, dict(hardware))
 
     async def delete(self, uuid: str) -> None:
