@@ -14,7 +14,8 @@ import pytest
 from talos_stacks.cli.deployed import backend, pulumi
 from talos_stacks.cli.errors import CliError
 from talos_stacks.lifecycle.provider.resources import RESOURCES
-from talos_stacks.pulumi_cli import lock_holders, state_store, statefiles
+from talos_stacks.pulumi_cli import lock_holders, scaleway_orphans, state_store, statefiles
+from talos_stacks.pulumi_cli.orphans import OrphanError
 from talos_stacks.pulumi_cli.processes import User, current_user
 from talos_stacks.pulumi_cli.recover import clean_up_operation, recover, run
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -183,6 +184,23 @@ def test_duplicate_entry_is_removed_after_a_copy_once_no_update_runs(stack, monk
     assert recover(stack, force=False) == []
     copy = Path(repaired.rpartition(" is in ")[2])
     assert len(json.loads(copy.read_text())["deployment"]["resources"]) == 4 and copy.stat().st_mode & 0o777 == 0o600
+
+
+def test_pulumi_keeps_a_creation_pending_while_it_checks_the_lock(stack, monkeypatch):
+    write_state(stack)
+    file = stack.folder / STATE
+    state = json.loads(file.read_text())
+    volume = {
+        "urn": "urn:pulumi:trial::own::scaleway:block/volume:Volume::data",
+        "type": "scaleway:block/volume:Volume",
+    }
+    state["checkpoint"]["latest"]["pending_operations"] = [{"type": "creating", "resource": volume}]
+    file.write_text(json.dumps(state))
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: os.environ["AWS_ENDPOINT_URL"])
+    monkeypatch.setattr(scaleway_orphans, "delete_orphan", Mock(side_effect=[OrphanError("status 500"), "deleted"]))
+    with pytest.raises(OrphanError):
+        recover(stack, force=False)
+    assert "  deleted" in recover(stack, force=False) and not stack.deployment().get("pending_operations")
 
 
 def test_state_is_not_repaired_without_a_copy(stack):
