@@ -43,7 +43,9 @@ def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: R
     with rehearsal.deployed():
         lost = LostState(rehearsal)
         rehearsal.pulumi("stack", "init", rehearsal.stack)
-        use_small_cluster(rehearsal, "bare-metal", rollout={"timeout": 5})
+        assert "already answers as another Kubernetes cluster" in rehearsal.up(fails=True)
+        # With an endpoint that is down, the update gets far enough to store new secrets.
+        use_small_cluster(rehearsal, "bare-metal", rollout={"timeout": 5}, endpoint="https://10.30.0.9:6443")
         rehearsal.up(fails=True)
         use_small_cluster(rehearsal, "bare-metal")
         rehearsal.patch("all/90-pending.yaml", "machine: {env: {PENDING: 'yes'}}\n")
