@@ -34,6 +34,11 @@ def is_tracked(folder: Path, name: str) -> bool:
     return _succeeds(folder, "--literal-pathspecs", "ls-files", "--error-unmatch", "--", name)
 
 
+def tracks_any(folder: Path, pattern: str) -> bool:
+    """Return whether Git tracks a path below a folder that matches a pattern, in which ``*`` also matches ``/``."""
+    return _succeeds(folder, "ls-files", "--error-unmatch", "--", pattern)
+
+
 def ignore_folder(folder: Path) -> None:
     """Make Git ignore everything in a temporary folder, even if a kill leaves it behind. Raises OSError."""
     (folder / ".gitignore").write_bytes(b"*\n")

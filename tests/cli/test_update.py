@@ -24,7 +24,7 @@ from talos_stacks.project.lock import ProjectLock, digest
 from talos_stacks.topology import stackfile
 from tests.cli.support import Run
 from tests.docs.outputs import assert_documented
-from tests.projects import copied_checkout, old_project, read_files, released_files, write_files
+from tests.projects import copied_checkout, files_added_by_git, old_project, read_files, released_files, write_files
 
 pytestmark = pytest.mark.slow
 
@@ -32,6 +32,7 @@ TIME, DISCOVERY = "patches/all/26-time.yaml.j2", "patches/all/35-discovery.yaml.
 GUARD = "patches/requires-newer-talos-stacks.txt"
 VERSION = version("talos-stacks")
 Update = Callable[..., tuple[int, str, str]]
+OFFERED_RULES = "out/talos-stacks-update/.gitignore"
 
 
 @pytest.fixture(autouse=True)
@@ -171,6 +172,33 @@ def test_changed_and_deleted_files_are_left_alone(project: Path, update: Update)
     assert after["out/talos-stacks-update/Makefile"] == release_files.project_files()["Makefile"]
     assert b"s3://ours" in after["Pulumi.yaml"] and b"'>=3.274.1'" in after["Pulumi.yaml"]
     assert plan_update(project).is_empty and "\n  Makefile: runs pip with all variables" in update()[1]
+
+
+@pytest.mark.parametrize("own_rules", ["", "/notes\n", "/notes", "/notes\r\n"])
+def test_snapshots_stay_out_of_git_after_an_update(project, update, own_rules):
+    append(project / ".gitignore", own_rules)
+    write_files(project, {"backups/old.db.age": b"", "notes": b""})
+    assert "backups/old.db.age" in files_added_by_git(project)
+    _, out, _ = update("--yes")
+    write_files(project, {"backups/new.db.age": b""})
+    added = files_added_by_git(project)
+    assert "backups/new.db.age" not in added and ("notes" not in added) is bool(own_rules)
+    assert "git rm --cached '*.db.age'" in " ".join(out.split())
+    assert plan_update(project).is_empty
+
+
+@pytest.mark.parametrize(
+    ("rules", "changed"),
+    [
+        (b"/out/\n/notes\n", [".gitignore"]),
+        (b"/out/\n!*.db.age\n", []),
+        (b"*.db.age\n", [OFFERED_RULES]),
+    ],
+)
+def test_only_the_rule_for_snapshots_is_added_to_the_users_own(tmp_path, rules, changed):
+    (tmp_path / ".gitignore").write_bytes(rules)
+    changes = plan_managed_files(tmp_path, {".gitignore": b"/out/\n# etcd\n*.db.age\n"}, None)
+    assert [change.name for change in changes.files if change.name in (".gitignore", OFFERED_RULES)] == changed
 
 
 def test_lock_file_identifies_the_files_of_another_release(update, run, tmp_path, monkeypatch):

@@ -12,7 +12,7 @@ from talos_stacks.cli.commands.update.workflow_copies import merge_workflow
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.files import is_linked, read_file
-from talos_stacks.project.git_ignore import is_tracked
+from talos_stacks.project.git_ignore import is_tracked, tracks_any
 from talos_stacks.project.install_packages import HASHES, decode
 from talos_stacks.project.lock import ProjectLock, digest, file_history
 from talos_stacks.project.manual import is_page, plan_manual
@@ -21,6 +21,8 @@ MERGE_FOLDER = "out/talos-stacks-update"
 """Where the release's version of a file goes if the user has changed the file."""
 _REQUIRED = ("Makefile", "stacks.mk", "__main__.py", LAUNCHER, INSTALLER)
 """Files that are restored if they are missing. Any other file that the user deleted stays deleted."""
+_SNAPSHOTS = b"*.db.age"
+"""The rule in .gitignore for etcd snapshots."""
 _WORKFLOWS = "pipelines/github/"
 _RUN_WITH_SECRETS = ("pipelines/", "Makefile", INSTALLER)
 _REHEARSED = re.compile(rb"\[.*\](?= # the stacks to rehearse)")
@@ -41,6 +43,7 @@ def plan_managed_files(project: Path, release: Mapping[str, bytes], lock: Projec
             planner.update(name, content)
     planner.remove_all_but(release)
     planner.update_manual()
+    planner.note_committed_snapshots()
     return planner.changes
 
 
@@ -84,7 +87,11 @@ class _Planner:
         else:
             if name == "Pulumi.yaml":
                 self._raise_pulumi_version(old, new)
-            if self._written.get(name) != {digest(new)}:
+            if self._written.get(name) == {digest(new)}:
+                return
+            if name == ".gitignore":
+                self._add_ignore_rules(old, new)
+            else:
                 self._offer(name, new, "has your changes")
 
     def update_manual(self) -> None:
@@ -98,6 +105,15 @@ class _Planner:
             self.changes.notes.append(
                 "the manual no longer needs to be committed; to keep only your own pages in Git,"
                 " run `git rm -rq --cached docs` and `git add docs` after this update"
+            )
+
+    def note_committed_snapshots(self) -> None:
+        """A new rule in .gitignore does not apply to the files that Git already tracks."""
+        pattern = _SNAPSHOTS.decode()
+        if any(change.name == ".gitignore" for change in self.changes.files) and tracks_any(self._project, pattern):
+            self.changes.notes.append(
+                f"Git tracks etcd snapshots; to keep them only on disk, run `git rm --cached '{pattern}'`."
+                " Earlier commits still have them"
             )
 
     def remove_all_but(self, release: Mapping[str, bytes]) -> None:
@@ -154,6 +170,17 @@ class _Planner:
         self.changes.notes.append(note)
         if (old := read_file(self._project, copy)) != new:
             self.changes.files.append(FileChange(copy, old, new))
+
+    def _add_ignore_rules(self, old: bytes, new: bytes) -> None:
+        """Make a changed .gitignore cover snapshots. Commands add rules to it, so few projects have it unchanged."""
+        lines = set(old.splitlines())
+        if {_SNAPSHOTS, b"!" + _SNAPSHOTS}.isdisjoint(lines):
+            newline = b"\r\n" if b"\r\n" in old else b"\n"
+            separator = newline if old and not old.endswith(b"\n") else b""
+            self._change(".gitignore", old, old + separator + _SNAPSHOTS + newline)
+        rules = {line for line in new.splitlines() if not line.startswith(b"#")}
+        if rules - lines - {_SNAPSHOTS} and not is_linked(self._project, ".gitignore"):
+            self._offer(".gitignore", new, "lacks rules of this release")
 
     def _raise_pulumi_version(self, old: bytes, new: bytes) -> None:
         """Update only requiredPulumiVersion in a Pulumi.yaml that the user has changed."""
