@@ -5,7 +5,8 @@ path or format. Placeholders identify the references exactly, because a template
 
 In a config read from a node, the source of a value is unknown: it may be a patch or a secret that no longer exists.
 Only public fields are shown: numbers, booleans, addresses, sizes and enums according to Talos's schema, and some
-strings that the topology or the kernel determines. A string that also appears in the rendered config is shown too.
+strings that the topology or the kernel determines. A string that also appears in the rendered config is shown too,
+and so is a boolean that is written as a string, as in a flag or a sysctl.
 """
 
 import hashlib
@@ -127,6 +128,8 @@ _PUBLIC_TEXTS = """
 """The settings with strings whose format Talos, the topology or the kernel determines."""
 _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())
 _PUBLIC_DOCUMENT_KEYS = frozenset(("apiVersion", "kind", "name", "hostname"))
+_SWITCHES = frozenset(("true", "false", "1", "0", "yes", "no", "on", "off", "enabled", "disabled", ""))
+"""Lowercase texts that only turn something on or off. No credential is one of them, whatever its source was."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -266,6 +269,8 @@ class _LiveClassifier:
         if self._overlaps_a_secret(title, without_indexes(path)) or is_hidden(title, path, value):
             return (title, path), True
         if not isinstance(value, str | int | float) or isinstance(value, bool) or value in self._desired_strings:
+            return None
+        if isinstance(value, str) and value.lower() in _SWITCHES and not self._matches_secret.is_in(value):
             return None
         if self._matches_secret(value):
             return (title, path), True

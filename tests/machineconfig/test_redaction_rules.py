@@ -120,6 +120,20 @@ def test_text_that_the_files_have_elsewhere_is_shown_but_a_number_is_not():
     assert shown(redact_live(config("machine.own", 1437), config("machine.other", 1437))) == UNKNOWN
 
 
+@pytest.mark.parametrize(
+    ("key", "value", "known", "expected"),
+    [
+        *(("flag", value, "hunter2", value) for value in ("true", "False", "0", "1", "off", "")),
+        ("flag", "true", "verify: true", "true"),
+        ("flag", "true", "true", SECRET),
+        ("password", "true", "hunter2", SECRET),
+        *(("flag", value, "hunter2", UNKNOWN) for value in ("2", "10", "300000", "true,hunter1")),
+    ],
+)
+def test_boolean_in_a_text_of_a_node_is_shown_unless_it_is_a_secret(key, value, known, expected):
+    assert shown(redact_live(config(f"machine.kubelet.extraArgs.{key}", value), {}, [known])) == expected
+
+
 def test_hidden_documents_are_numbered_within_their_kind_and_hide_nothing_in_others():
     documents = {title: {"a": 1} for title in (MAIN, "A/x", "A/y", "B/x", "B/public")}
     redacted = redact_rendered(documents, [(title, ()) for title in documents if title != "B/public"])
