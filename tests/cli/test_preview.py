@@ -37,6 +37,7 @@ from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 from talos_stacks.topology.platforms import PLATFORMS
+from tests.cli import updates
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
 from tests.compatibility.pins import assert_pinned_keys
@@ -643,6 +644,25 @@ def test_plan_promises_no_drain_if_the_stack_turns_drains_off():
     digest = PulumiPreview((upgrade_of("a1"),), (), ())
     summary = Preview("lab", rollout=plan_of(digest, compare_nodes(pending, replaced=set())))
     assert list(lines(summary))[:2] == ["Cordoned and rebooted: a1", "No drain: rollout.drain.timeout is 0"]
+
+
+@pytest.mark.parametrize(
+    ("membership", "title"),
+    [
+        ("same", "Nodes whose config is sent again"),
+        ("replace", "Nodes that rejoin after being reset or recreated"),
+        ("create", "Nodes that rejoin after being reset or recreated"),
+    ],
+)
+def test_replaced_config_is_a_rejoin_only_with_a_new_membership(checkout, tmp_path, monkeypatch, membership, title):
+    steps = [
+        updates.step("replace", tokens.CONFIGURATION_APPLY, "w-1"),
+        updates.step(membership, tokens.MEMBERSHIP, "w-1"),
+    ]
+    (tmp_path / "steps.json").write_text(json.dumps({"steps": steps}))
+    use_fake_pulumi(tmp_path / "steps.json", tmp_path, monkeypatch)
+    summary = Preview.of("lab", run_preview(read("lab", checkout)))
+    assert list(sections(summary)) == [(title, ["w-1"])] and summary.has_changes
 
 
 def test_nodes_join_in_the_plan_when_they_do_in_the_update():

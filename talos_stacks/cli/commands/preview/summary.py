@@ -65,6 +65,8 @@ class Preview:
     """The result of ``find_erasures``, or None until the steps have been compared with the state."""
     unreachable_removals: Mapping[str, str] = field(default_factory=dict)
     """The error of each unreachable node whose machine the update removes. These are not in ``unreachable``."""
+    resent: tuple[str, ...] = ()
+    """Those of ``rejoining`` that keep their membership and their machine, for example after a taint of the config."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -72,6 +74,7 @@ class Preview:
         applies = sorted((step for step in digest.steps if step.kind == _APPLY), key=lambda step: step.name)
         # A failed removal leaves only the Membership, and a node from an early release has none.
         leaving = {step.name for step in digest.steps if step.kind in (_APPLY, _MEMBERSHIP) and step.op == "delete"}
+        renewed = {step.name for step in digest.steps if _renews_node(step)}
         return cls(
             stack,
             digest.errors,
@@ -91,6 +94,7 @@ class Preview:
             manifests=any(step.kind in (_MANIFESTS, _SECRETS, _BOOTSTRAP_MANIFESTS) for step in digest.steps),
             resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
             changes_own_manifests=any(map(_changes_own_manifests, digest.steps)),
+            resent=tuple(step.name for step in applies if step.op == "replace" and step.name not in renewed),
             notes=digest.notes,
             report=digest.report,
             talos_access=tuple(
@@ -187,6 +191,11 @@ class Preview:
         return any(
             (*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources, self.is_incomplete)
         )
+
+
+def _renews_node(step: Step) -> bool:
+    """Return whether a step gives a node a new membership. A node with a new machine gets one too."""
+    return step.kind == _MEMBERSHIP and step.op in ("create", "replace")
 
 
 def _changes_own_manifests(step: Step) -> bool:

@@ -114,7 +114,8 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     before_upgrades = preview.report.joining_before_upgrades if preview.kubernetes else ()
     early = [name for name in arriving if name in before_upgrades and name not in first]
     joining = [name for name in preview.joining if name not in (*first, *early)]
-    rejoining = [name for name in preview.rejoining if name not in (*first, *early)]
+    resent = [name for name in preview.resent if name not in (*first, *early)]
+    rejoining = [name for name in preview.rejoining if name not in (*first, *early, *resent)]
     candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
         ("Nodes that rejoin first, on their new machines", _erased_rows(first)),
         (
@@ -137,6 +138,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         ),
         ("Nodes that join", _node_rows(joining)),
         ("Nodes that rejoin after being reset or recreated", _erased_rows(rejoining)),
+        ("Nodes whose config is sent again", _node_rows(resent)),
         (f"Machine configs: {order}", [*join_document_changes(changed), *batches[StepKind.CONFIG]]),
         (
             "Edited on the nodes, and reverted by this update: to keep an edit, add it to a patch",
