@@ -12,6 +12,9 @@ from talos_stacks.project import simulated_stack
 from talos_stacks.pulumi_cli.hints import address_command
 from talos_stacks.pulumi_cli.processes import command_line
 
+ONLY_IN_LAB = "only the lab's copy of the stack file has it, and `talos-stacks lab down` deletes that"
+"""Follows the description of a change to a stack's config inside a lab."""
+
 
 def is_inside_lab(stack: StackRef) -> bool:
     """Return whether this command runs inside the stack's lab."""

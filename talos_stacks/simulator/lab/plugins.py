@@ -5,8 +5,10 @@ import shutil
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from shlex import join
+from shlex import join, quote
 
+from talos_stacks.cli.deployed.labs import ONLY_IN_LAB
+from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.pulumi_cli.shims import write_language_host, write_script
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
@@ -38,6 +40,12 @@ _IS_STALE = f"""is_stale() {{
   done <"$2{SHARED_LIST_SUFFIX}"
   return 1
 }}"""
+_CONFIG_NOTE = f"note: this change of the config stays in the lab: {ONLY_IN_LAB}"
+_NOTE_CONFIG_CHANGE = f"""case "${RELAYS_MESSAGES}: $(printf '%s  ' "$@")" in
+  :*" config "*" set "* | :*" config "*" set-all "* | :*" config "*" rm "* | :*" config "*" rm-all "*)
+    echo {quote(_CONFIG_NOTE)} >&2 ;;
+esac"""
+"""Prints the note for the user's own `pulumi config`. A command that runs Pulumi sets the variable, and has its own."""
 
 
 def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
@@ -61,7 +69,7 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     write_script(
         run.bin / "pulumi",
         [str(pulumi), "--cwd", str(run.project)],
-        before=f"{_IS_STALE}\nif {newer}; then {refresh} || exit; fi",
+        before=f"{_IS_STALE}\nif {newer}; then {refresh} || exit; fi\n{_NOTE_CONFIG_CHANGE}",
     )
 
 

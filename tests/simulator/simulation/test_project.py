@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
+from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.simulator import commands
 from talos_stacks.simulator.lab import lifecycle, plugins, project
 from talos_stacks.simulator.lab.server import Simulator
@@ -73,6 +74,27 @@ def test_copy_follows_the_choice_of_health_checks_at_once(run, checkout, monkeyp
     monkeypatch.setenv("LAB_HEALTH_CHECKS", "all")
     commands._apply_variables(run)
     assert "Kafka" in (run.project / "Pulumi.trial.yaml").read_text()
+
+
+@pytest.mark.parametrize(
+    ("words", "is_own_command", "has_note"),
+    [
+        ("config set key value", False, True),
+        ("--stack trial config --path set-all --plaintext a=b", False, True),
+        ("config rm key", False, True),
+        ("config set key value", True, False),
+        ("config get key", False, False),
+        ("stack tag set key value", False, False),
+    ],
+)
+def test_pulumi_says_that_a_config_change_stays_in_the_lab(run, checkout, words, is_own_command, has_note):
+    write_copy(run, checkout)
+    plugins.write(run, Path("echo"), [checkout / "Pulumi.trial.yaml"])
+    environment = {**os.environ, RELAYS_MESSAGES: "yes" if is_own_command else ""}
+    command = [run.bin / "pulumi", *words.split()]
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=True)
+    assert result.stdout == f"--cwd {run.project} {words}\n"
+    assert ("only the lab's copy of the stack file has it" in result.stderr) is has_note
 
 
 def test_copy_follows_shared_files_and_drops_their_imports(run: Run, checkout: Path) -> None:

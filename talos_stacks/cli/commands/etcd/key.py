@@ -3,7 +3,7 @@
 import argparse
 import sys
 
-from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed import backend, labs
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result
@@ -49,8 +49,7 @@ def run(options: argparse.Namespace) -> int:
     if options.rotate or not identities_text:
         identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
         backend.set_secret(stack, IDENTITY, identities_text)  # first, so that no snapshot is encrypted to a lost key
-        in_lab = "only the lab's copy of the stack file has it, and `talos-stacks lab down` deletes that"
-        next_step = in_lab if is_simulated() else f"commit {stack.path.name}"
+        next_step = labs.ONLY_IN_LAB if is_simulated() else f"commit {stack.path.name}"
         print_progress(f"stored {IDENTITY} as a secret of stack {stack.name}; {next_step}")
     recipient, *older = (keys.recipient_of(str(identity)) for identity in keys.identities(identities_text))
     for index, configured in enumerate(recipients):
