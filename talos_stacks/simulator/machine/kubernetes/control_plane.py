@@ -38,6 +38,11 @@ _SECRETS = "/registry/secrets/"
 decrypt them never becomes ready."""
 _WEBHOOKS = ("/registry/validatingwebhookconfigurations/", "/registry/mutatingwebhookconfigurations/")
 """Webhooks point to pods that do not really run, so they would reject every write from the lab's machines."""
+_ONCE_WITHOUT_UID = (
+    "/registry/minions/",
+    "/registry/apiextensions.k8s.io/customresourcedefinitions/serviceaccounts.talos.dev",
+)
+"""What the mini API server of releases up to 0.10.0 stored without a UID. The kubelets and Talos create it again."""
 
 
 class ControlPlane(ControlPlaneProcesses):
@@ -142,7 +147,14 @@ class ControlPlane(ControlPlaneProcesses):
 
 
 async def _delete_unusable_objects(etcd: EtcdClient) -> int:
-    """Delete the Secrets and webhooks of a restored snapshot, and return their number. Raises EtcdError."""
+    """Delete what the lab cannot use of a restored snapshot. Return the number of Secrets and webhooks among that.
+
+    Raises EtcdError.
+    """
+    for prefix in _ONCE_WITHOUT_UID:
+        for key, value in (await etcd.range(prefix)).items():
+            if value.startswith(b"{") and not json.loads(value).get("metadata", {}).get("uid"):
+                await etcd.delete(key)
     keys = [key for prefix in (_SECRETS, *_WEBHOOKS) for key in await etcd.range(prefix)]
     for key in keys:
         await etcd.delete(key)

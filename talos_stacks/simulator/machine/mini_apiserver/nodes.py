@@ -7,10 +7,11 @@ from typing import Any
 
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.mini_apiserver.objects import local_etcd, merge_patch
+from talos_stacks.simulator.machine.mini_apiserver.objects import Kind, Object, as_stored, local_etcd, merge_patch
 from talos_stacks.simulator.machine.mini_apiserver.reported import reporting_nodes
 
 _PREFIX = "/registry/minions/"
+_NODE = Kind("v1", "Node", namespaced=False)
 
 
 class Nodes:
@@ -45,7 +46,8 @@ class Nodes:
         """Register a Node. An existing Node gets only the new status."""
 
         def register(stored: bytes | None) -> bytes:
-            return json.dumps({**json.loads(stored), "status": node["status"]} if stored else node).encode()
+            before = json.loads(stored) if stored else {}
+            return _encode(name, before, {**before, "status": node["status"]} if before else node)
 
         await local_etcd(self._session).update(_PREFIX + name, register)
 
@@ -53,7 +55,10 @@ class Nodes:
         """Apply a merge patch to a Node, if it exists. A cordon or an uncordon is recorded in the journal."""
 
         def merge(stored: bytes | None) -> bytes | None:
-            return json.dumps(merge_patch(json.loads(stored), patch)).encode() if stored else None
+            if not stored:
+                return None
+            before = json.loads(stored)
+            return _encode(name, before, merge_patch(before, patch))
 
         await local_etcd(self._session).update(_PREFIX + name, merge)
         if isinstance(spec := patch.get("spec"), dict) and "unschedulable" in spec:
@@ -99,3 +104,7 @@ class Nodes:
             status, reason = "False", "KubeletNotReady"  # cni plugin not initialized
         node["status"]["conditions"] = [{"type": "Ready", "status": status, "reason": reason}]
         return node
+
+
+def _encode(name: str, before: Object, after: Mapping[str, Any]) -> bytes:
+    return json.dumps(as_stored(_NODE, "", name, before, after)).encode()

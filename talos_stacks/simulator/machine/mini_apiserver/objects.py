@@ -44,7 +44,8 @@ CONFIG_MAP = Kind("v1", "ConfigMap")
 BUILT_IN = (NAMESPACE, SECRET, CONFIG_MAP, ROLE, ROLE_BINDING)
 DAEMON_SET = Kind("apps/v1", "DaemonSet")
 _TALOS_ACCOUNT = Kind("talos.dev/v1alpha1", "ServiceAccount")
-_DEFINITION = "/registry/apiextensions.k8s.io/customresourcedefinitions/serviceaccounts.talos.dev"
+_DEFINITION = "/lab/serviceaccounts.talos.dev"
+"""Marks that Talos has defined its kind. A real API server that gets this data would decode a key below /registry."""
 _SYSTEM_NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
 
 
@@ -131,7 +132,10 @@ class Objects:
 
 
 def as_stored(kind: Kind, namespace: str, name: str, before: Object, after: Mapping[str, Any]) -> Object:
-    """Return an object with the fields that the server sets. ``before`` is empty for a new one."""
+    """Return an object with the fields that the server sets. ``before`` is empty for a new one.
+
+    A rehearsal can restore these objects for a real API server, which cannot update one that has no UID.
+    """
     identity = before.get("metadata") or {"uid": str(uuid.uuid4()), "creationTimestamp": timestamp()}
     metadata = {**after["metadata"], **{key: identity.get(key) for key in ("uid", "creationTimestamp")}}
     metadata |= {"name": name, **({"namespace": namespace} if namespace else {})}

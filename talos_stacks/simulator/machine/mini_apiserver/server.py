@@ -269,10 +269,7 @@ class KubeApi:
         await self.tokens.ensure_secret()
         if not await self.tokens.is_valid(request.headers.get("authorization", "").removeprefix("Bearer ")):
             return failure(401, "Unauthorized")
-        node, before = json.loads(request.body), await self.nodes.one(name)
-        created = before["metadata"].get("creationTimestamp") if before else None
-        node["metadata"]["creationTimestamp"] = created or table.timestamp()
-        await self.nodes.put(name, node)
+        await self.nodes.put(name, json.loads(request.body))
         issued = self._session.settings.kubernetes_ca.issue(f"system:node:{name}", [CLIENT_AUTH])
         return Response.of({"certificate": issued.crt.decode()})  # replaces the certificate signing request flow
 
