@@ -24,12 +24,14 @@ class Launch:
         environment: All of its variables, from ``pulumi_environment`` or from a lab.
         unlock: Removes the lock of the process with this ID. Pulumi handles signals only while it runs steps. Just
             before and after that, and in commands such as ``stack import``, a signal kills it while it holds the lock.
+        on_start: Gets the process ID as soon as Pulumi runs.
     """
 
     command: Sequence[str]
     environment: Mapping[str, str] = field(repr=False)
     folder: Path | None = None
     unlock: Callable[[int], object] | None = None
+    on_start: Callable[[int], object] | None = None
 
     @contextmanager
     def started(
@@ -53,6 +55,8 @@ class Launch:
                 errors="replace",
             ) as process:
                 signals.attach(process.send_signal)
+                if self.on_start:
+                    self.on_start(process.pid)
                 yield process
             if self.unlock and -process.returncode in STOP_SIGNALS:
                 self.unlock(process.pid)
@@ -73,3 +77,7 @@ class Launch:
                 process.kill()
                 raise
         return subprocess.CompletedProcess(self.command, process.returncode, stdout, stderr)
+
+
+Runner = Callable[[Launch], int]
+"""Runs Pulumi, shows its output, and returns its exit code."""

@@ -11,7 +11,7 @@ from talos_stacks import terminal_clock
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS, stacks_with_open_ports
 from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.invocation import Invocation
-from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.launcher import Launch, Runner
 from talos_stacks.pulumi_cli.lock_holders import ForeignLockError
 from talos_stacks.pulumi_cli.orphans import OrphanError
 from talos_stacks.pulumi_cli.port_forwards import (
@@ -23,7 +23,6 @@ from talos_stacks.pulumi_cli.port_forwards import (
     print_notice,
 )
 from talos_stacks.pulumi_cli.port_keeper import PortKeeper, PortRequest
-from talos_stacks.pulumi_cli.signals import shell_code
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
@@ -32,8 +31,9 @@ from talos_stacks.topology.stackfile import StackFileError
 _PURPOSES = {"up": Purpose.UPDATE, "preview": Purpose.PREVIEW}
 
 
-def run_with_open_ports(launch: Launch) -> int:
+def run_with_open_ports(launch: Launch, runner: Runner | None = None) -> int:
     """Run Pulumi, with the ports open if its stack needs that. The exit code is never 0 if one may still be open."""
+    run = runner or Launch.run
     executable, *arguments = launch.command
     code = 0
     try:
@@ -41,17 +41,16 @@ def run_with_open_ports(launch: Launch) -> int:
         operation = Invocation(arguments, launch.folder).operation
         request = _read_request(stack, _PURPOSES.get(operation or "", Purpose.REPAIR))
         if request is None:
-            return launch.run()
+            return run(launch)
         if operation == "destroy":
             forwards = PortForwards(stack, load(request.cluster), request.secret, Purpose.DESTROY)
             if not forwards.has_nodes:
                 asyncio.run(forwards.close())  # No forward may be left when its port is deleted; see `destroy`.
-                return launch.run()
+                return run(launch)
         variables = {MANAGED_PORT_FORWARDS: "yes", OPEN_PORTS: stack.short_name}
         launch = replace(launch, environment={**launch.environment, **variables})
-        with _keeping(stack, request, set()) as keeper, launch.started() as process:
-            keeper.keep_for(process.pid)
-            code = shell_code(process.wait())
+        with _keeping(stack, request, set()) as keeper:
+            code = run(replace(launch, on_start=keeper.keep_for))
     except PortForwardError as error:
         print_notice(f"error: {error}")  # With this prefix, `up` counts it as a cause, also beside a time limit.
         return code or 1

@@ -3,11 +3,14 @@
 A command's name is its first word, or for `pulumi stack` its second one, such as "export".
 """
 
+import io
 import json
 import os
 import subprocess
+from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 from talos_stacks.internal_variables import INPUTS_REPORT
@@ -93,6 +96,13 @@ class MemoryPulumi:
             return subprocess.CompletedProcess(launch.command, 0, self._answer(launch, stdin), "")
         except _CommandError as error:
             return subprocess.CompletedProcess(launch.command, 255, "", str(error))
+
+    @contextmanager
+    def started(self, launch):
+        """Run a command whose output is followed, such as `destroy`."""
+        result = self.capture(launch)
+        streams = {name: io.StringIO(getattr(result, name)) for name in ("stdout", "stderr")}
+        yield SimpleNamespace(stdin=None, returncode=result.returncode, **streams)
 
     def _answer(self, launch, stdin):
         self._send_report(launch)
@@ -206,6 +216,7 @@ def memory_pulumi(folder: Path, monkeypatch) -> MemoryPulumi:
     monkeypatch.setenv("PATH", str(folder / "bin"))
     pulumi = MemoryPulumi(folder)
     monkeypatch.setattr(Launch, "capture", lambda *arguments, **options: pulumi.capture(*arguments, **options))
+    monkeypatch.setattr(Launch, "started", lambda launch, **_: pulumi.started(launch))
     monkeypatch.setattr(Launch, "run", lambda launch: pulumi.capture(launch).returncode)
     monkeypatch.setattr("talos_stacks.pulumi_cli.stack.prepare_downloads", lambda *_: {})
     return pulumi

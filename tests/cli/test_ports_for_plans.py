@@ -1,11 +1,8 @@
 """Which plans, previews and soaks open the ports of a stack that keeps them closed between commands."""
 
 import asyncio
-import os
-from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
-from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -67,11 +64,8 @@ def cloud(checkout, fake_pulumi, tmp_path, monkeypatch):
             assert launch.environment.get(OPEN_PORTS) == ("small" if cloud.seen[-1] else None)
         return pulumi.capture(launch, stdin)
 
-    def start(launch):
-        return nullcontext(Mock(pid=os.getpid(), wait=lambda: capture(launch).returncode))
-
     monkeypatch.setattr(Launch, "capture", capture)
-    monkeypatch.setattr(Launch, "started", start)
+    monkeypatch.setattr(Launch, "run", lambda launch: capture(launch).returncode)
     for module in ("deployed.unfinished", "commands.up.planning"):
         monkeypatch.setattr(f"talos_stacks.cli.{module}.wait_for_unfinished_nodes", look)
     monkeypatch.setattr(changes.StackState, "decrypt_if_possible", lambda _: True)

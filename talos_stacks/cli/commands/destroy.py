@@ -1,9 +1,11 @@
 """`talos-stacks destroy`: destroy a cluster or a foundation."""
 
 import argparse
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
+from talos_stacks.cli.commands.destroy_progress import DestroyProgress
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
@@ -46,7 +48,8 @@ _EPILOG = """examples:
   talos-stacks destroy --stack homelab
   talos-stacks destroy --stack homelab --yes"""
 
-_UNATTENDED = ("--run-program=false", "--yes", "--skip-preview", "--non-interactive")
+_WITHOUT_PROGRAM = "--run-program=false"
+_UNATTENDED = (_WITHOUT_PROGRAM, "--yes", "--skip-preview", "--non-interactive")
 
 
 def add(parsers: Parsers) -> None:
@@ -58,6 +61,7 @@ def add(parsers: Parsers) -> None:
         action="store_true",
         help="delete a Proxmox VE VM by its ID alone if it cannot be read, although it may be another guest",
     )
+    parser.add_argument("--verbose", action="store_true", help="show Pulumi's output instead of the nodes' steps")
     add_yes_option(parser)
 
 
@@ -109,8 +113,23 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         DEPLOYED_ROSTER: destroy_checks.expected_machines(resources, deployed).text,
         **resets.environment,
     }
-    _remove_nodes_first(stack, topology, resources, environment)
-    pulumi.run(stack, "destroy", "--exclude-protected", *_UNATTENDED, environment=environment)
+    _run_pulumi(stack, _first_targets(topology, resources), environment, verbose=options.verbose)
+
+
+def _run_pulumi(
+    stack: StackFile, first_targets: Sequence[str], environment: Mapping[str, str], *, verbose: bool
+) -> None:
+    """Delete the resources with the URNs ``first_targets`` and their dependents, and then all unprotected ones."""
+    progress = DestroyProgress(stack, verbose=verbose)
+
+    def destroy(title: str, *selection: str) -> None:
+        runner = partial(progress.run, f"==> {title} {stack.name}")
+        pulumi.run(stack, "destroy", *selection, _WITHOUT_PROGRAM, environment=environment, runner=runner)
+
+    if first_targets:
+        destroy("removing the nodes of", *(f"--target={urn}" for urn in first_targets), "--target-dependents")
+    destroy("destroying", "--exclude-protected")
+    progress.print_success()
 
 
 def _warn(line: str) -> None:
@@ -133,21 +152,18 @@ def _recover_abandoned_run(stack: StackFile, options: argparse.Namespace) -> Non
         pulumi.run(stack, "refresh", *targets, *_UNATTENDED)
 
 
-def _remove_nodes_first(
-    stack: StackFile, topology: Topology | None, resources: StateIndex, environment: Mapping[str, str]
-) -> None:
-    """On OpenStack, delete what needs the port forwards, so that these are closed one by one before their ports go.
+def _first_targets(topology: Topology | None, resources: StateIndex) -> list[str]:
+    """On OpenStack, return what needs the port forwards. It goes first, so that these close before their ports go.
 
     Neutron deletes a forward with its port, and Pulumi deletes all ports at once. If those deletions overlap, each can
     still see another forward, and none unties the floating IP from the router, which then cannot be deleted.
     """
     if topology is None or topology.platform.kind != "openstack" or not topology.platform.port_forward_mode:
-        return
+        return []
     unprotected = state.protected_urns(resources)
     if any(item.is_protected and item.urn not in unprotected for item in resources):
-        return  # The nodes may have to stay for that resource, and Pulumi rejects --exclude-protected with --target.
-    if targets := [f"--target={item.urn}" for item in resources.recorded(tokens.MEMBERSHIP).values()]:
-        pulumi.run(stack, "destroy", *targets, "--target-dependents", *_UNATTENDED, environment=environment)
+        return []  # The nodes may have to stay for that resource, and Pulumi rejects --exclude-protected with --target.
+    return [item.urn for item in resources.recorded(tokens.MEMBERSHIP).values()]
 
 
 def _describe_effects(stack: StackFile, resources: StateIndex, deployed: DeployedState) -> Iterator[str]:

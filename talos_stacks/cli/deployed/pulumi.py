@@ -14,7 +14,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import migrations, port_access, port_forwards
 from talos_stacks.pulumi_cli.command import NODE_COMMANDS
 from talos_stacks.pulumi_cli.flags import flag_names
-from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.pulumi_cli.launcher import Launch, Runner
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.port_forwards import Purpose
@@ -30,12 +30,18 @@ def pulumi_stack(stack: StackFile) -> PulumiStack:
     return PulumiStack(pulumi_executable(), qualify(stack.name), stack.folder)
 
 
-def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES) -> None:
-    """Run a Pulumi command on a stack, with additional environment variables. Raises CliError if it fails."""
+def run(
+    stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES, runner: Runner | None = None
+) -> None:
+    """Run a Pulumi command on a stack, with additional environment variables. Raises CliError if it fails.
+
+    Without a ``runner``, Pulumi writes to the terminal itself.
+    """
     launch = _prepare(stack, [*arguments, "--stack", qualify(stack.name)], environment)
     with as_cli_error():
         require_unlocked(pulumi_stack(stack))
-    code = port_access.run_with_open_ports(launch) if arguments[0] in NODE_COMMANDS else launch.run()
+    runner = runner or Launch.run
+    code = port_access.run_with_open_ports(launch, runner) if arguments[0] in NODE_COMMANDS else runner(launch)
     if code:
         raise CliError(
             f"`pulumi {arguments[0]}` exited with code {code}; fix the error above and run this command again"

@@ -1,4 +1,4 @@
-"""Run ``pulumi up``, show its progress and keep its output. Real stacks and rehearsals share this."""
+"""Run ``pulumi up`` or ``destroy``, show its progress and keep its output. Real stacks and rehearsals share this."""
 
 import os
 import signal
@@ -7,11 +7,13 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO
 
 from talos_stacks.cli.output import progress
 from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.internal_variables import RELAYS_MESSAGES
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.masking import mask
@@ -23,6 +25,7 @@ from talos_stacks.pulumi_cli.signals import shell_code
 
 PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.pulumi_cli")
 """Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
+_KEPT_LOGS = 20
 _STOPPING = "Stopping; wait while Pulumi saves the state. Press Ctrl-C again to stop at once."
 _ABANDONING = "Stopping at once; the next update will recover the stack."
 
@@ -48,7 +51,7 @@ def run_update(
     known_warnings: tuple[str, ...] = (),
     plan: RolloutPlan | None = None,
 ) -> UpdateResult:
-    """Run a ``pulumi up`` without a preview or a prompt, and append its output to ``log``.
+    """Run a ``pulumi up`` or ``destroy`` without a preview or a prompt, and append its output to ``log``.
 
     After Ctrl-C or SIGTERM the code is INTERRUPTED, even if Pulumi has finished its work. ``progress.View`` and
     ``progress.follow`` describe the last four arguments.
@@ -103,6 +106,16 @@ def run_update(
     elif code < 0:
         code, cause = shell_code(code), f"Pulumi was killed by {signal.Signals(-code).name}"
     return UpdateResult(code, cause if code else "", view.warnings, view.rows, report)
+
+
+def new_log(stack: StackRef) -> Path:
+    """Return the path of a new log, in a private folder that Git ignores, and delete the stack's oldest logs."""
+    folder = stack.folder / ".engine" / "logs" / stack.name
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    (folder.parent / ".gitignore").write_text("*\n", encoding="utf-8")
+    for old in sorted(folder.iterdir())[: 1 - _KEPT_LOGS]:
+        old.unlink(missing_ok=True)
+    return folder / f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}.log"
 
 
 def _read_report(file: ReportFile, *, has_failed: bool) -> ProgramReport:

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.errors import ProxiedError
-from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER
+from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER, INPUTS_REPORT
 from talos_stacks.internal_variables import DESTROY as DESTROYED_STACK
 from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import client_certificate
@@ -172,4 +172,6 @@ def test_nodes_behind_openstack_port_forwards_are_removed_before_the_ports(run, 
     assert run(*DESTROY, "--yes")[0] == 0
     *earlier, last = (launch for launch in pulumi.writes if launch.command[1] == "destroy")
     assert [*map(targets, earlier)] == [[NODE[0]["urn"]]] * is_first and targets(last) == []
-    assert all("--target-dependents" in launch.command and launch.environment == last.environment for launch in earlier)
+    for launch in earlier:
+        assert "--target-dependents" in launch.command
+        assert {**launch.environment, INPUTS_REPORT: ""} == {**last.environment, INPUTS_REPORT: ""}

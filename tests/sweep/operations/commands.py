@@ -9,7 +9,6 @@ from unittest.mock import patch
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
-from talos_stacks.pulumi_cli.launcher import Launch
 from tests.cli.etcd_restore.project import enter_project
 from tests.cli.memory_project import secrets, write_project
 from tests.cli.memory_pulumi import memory_pulumi
@@ -133,14 +132,12 @@ def destroy(world):
     delete = delete_membership(world, "cp1")
 
     def run_pulumi(launch):
-        if launch.command[1] != "destroy":
-            return pulumi.capture(launch).returncode
         with patch.dict(os.environ, launch.environment):
             outcome = delete()
         sys.stdout.write(outcome.result)
-        return 0 if outcome.is_success else 1
+        return None if outcome.is_success else "error: update failed"
 
-    world.monkeypatch.setattr(Launch, "run", run_pulumi)
+    pulumi.steps["destroy"] = run_pulumi
     return Trial(world.command("destroy", "--stack", "lab", "--yes"), [is_erased(memory, "cp1", NOT_ERASED)])
 
 

@@ -8,8 +8,6 @@ import shlex
 import sys
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
-from pathlib import Path
 
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.confirmation import confirm_plan
@@ -23,7 +21,7 @@ from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
 from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulumi_stack
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import find_open_records
-from talos_stacks.cli.deployed.update import run_update
+from talos_stacks.cli.deployed.update import new_log, run_update
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.cli.project.stackfile import StackFile
@@ -37,8 +35,6 @@ from talos_stacks.pulumi_cli.port_access import closing_ports_if_locked
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_cli.stack_errors import LOCKED
 from talos_stacks.pulumi_state import StateIndex
-
-_KEPT_LOGS = 20
 
 
 def update_stack(
@@ -78,7 +74,7 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
     if plan.preview:
         give_up(stack, plan.preview.outage)
     # An update without steps still lifts leftover cordons, and saves refreshed values and the stack's outputs.
-    log, started = _new_log(stack), time.monotonic()
+    log, started = new_log(stack), time.monotonic()
     result = run_update(
         launch,
         f"==> {'updating' if plan.has_steps else 'checking the nodes and saving the outputs of'} {stack.name}",
@@ -154,13 +150,3 @@ def _find_open_records(stack: StackFile) -> list[OpenRecord]:
     consequence = "no node was checked for unfinished work"
     records = assume(find_open_records(deployed, topology), [], print_progress, consequence)
     return [record for record in records if not record.is_held]
-
-
-def _new_log(stack: StackFile) -> Path:
-    """Return the path of a new log, in a private folder that Git ignores, and delete the stack's oldest logs."""
-    folder = stack.folder / ".engine" / "logs" / stack.name
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    (folder.parent / ".gitignore").write_text("*\n", encoding="utf-8")
-    for old in sorted(folder.iterdir())[: 1 - _KEPT_LOGS]:
-        old.unlink(missing_ok=True)
-    return folder / f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}.log"

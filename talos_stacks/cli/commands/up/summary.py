@@ -27,20 +27,11 @@ def lines(
 ) -> Iterator[str]:
     """Yield the summary. ``command`` resumes the update, and ``held`` has the nodes that it left alone."""
     code = exit_code(result)
-    outcome = _OUTCOMES.get(code, "failed")
-    yield ""
-    yield colorize(f"The update of {stack} {outcome} after {format_seconds(seconds)}.", "bold")
-    yield from _grouped("finished", ((step, row.name) for row in result.rows for step in row.done))
-    if code == TIME_LIMIT_REACHED:
-        yield from _left(result)
-    elif code:
-        yield from _grouped("not finished", ((row.unfinished or row.current, row.name) for row in result.rows))
-        waiting = [row for row in result.rows if not row.unfinished and not row.current]
-        yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
+    yield from outcome_lines(f"The update of {stack}", result, seconds)
     yield from _grouped("held", (("not changed", name) for name in held))
     for index, problem in enumerate(result.report.unverified):
-        yield wrap(printable(f"  {'' if index else 'not verified':{_TITLE_WIDTH}}{problem}"), hanging=_TITLE_WIDTH + 2)
-    yield keep_whole(f"  {'log':{_TITLE_WIDTH}}{log}")
+        yield titled_line("" if index else "not verified", problem)
+    yield log_line(log)
     if code == TIME_LIMIT_REACHED:
         yield f"To continue, run: {command}"
     elif code == INTERRUPTED:
@@ -51,6 +42,31 @@ def lines(
         yield f"Remove the cause, then resume with: {command}"
     if code and ("--target-replace" in command or ("--replace" in command and "*" in command)):
         yield "First remove the finished nodes from that command, or it erases them again."
+
+
+def outcome_lines(subject: str, result: UpdateResult, seconds: float) -> Iterator[str]:
+    """Yield how a run of Pulumi ended, and which steps it has finished or left. ``subject`` names the run."""
+    code = exit_code(result)
+    outcome = _OUTCOMES.get(code, "failed")
+    yield ""
+    yield colorize(f"{subject} {outcome} after {format_seconds(seconds)}.", "bold")
+    yield from _grouped("finished", ((step, row.name) for row in result.rows for step in row.done))
+    if code == TIME_LIMIT_REACHED:
+        yield from _left(result)
+    elif code:
+        yield from _grouped("not finished", ((row.unfinished or row.current, row.name) for row in result.rows))
+        waiting = [row for row in result.rows if not row.unfinished and not row.current]
+        yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
+
+
+def titled_line(title: str, text: str) -> str:
+    """Return a row of a summary."""
+    return wrap(printable(f"  {title:{_TITLE_WIDTH}}{text}"), hanging=_TITLE_WIDTH + 2)
+
+
+def log_line(log: Path) -> str:
+    """Return the row of a summary that names the log."""
+    return keep_whole(f"  {'log':{_TITLE_WIDTH}}{log}")
 
 
 def without_changes(stack: str, result: UpdateResult) -> str:
@@ -72,7 +88,7 @@ def _left(result: UpdateResult) -> Iterator[str]:
     nodes = [row for row in result.rows if row.name != CLUSTER]
     yield from _grouped("left", ((step, row.name) for row in nodes for step in row.queued))
     place, _, _hint = ProgressEvent.parse(result.cause.splitlines()[-1]).detail.partition(";")
-    yield wrap(printable(f"  {'time limit':{_TITLE_WIDTH}}{place}"), hanging=_TITLE_WIDTH + 2)
+    yield titled_line("time limit", place)
 
 
 def _grouped(title: str, steps: Iterable[tuple[str, str]]) -> Iterator[str]:
