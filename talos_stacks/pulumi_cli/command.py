@@ -7,7 +7,7 @@ and the credentials are the user's own. All arguments go to Pulumi, except for t
 
 import os
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -22,6 +22,7 @@ from talos_stacks.pulumi_cli.flags import (
     working_folder,
 )
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import is_preview, logflow_error, uses_deployed_providers
@@ -73,17 +74,18 @@ def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Cal
     """Run Pulumi unless the stack is locked, missing or unsafe to use."""
     on_success = None
     needs_nodes = False
-    variables = dict(os.environ)
+    plan_variables: Mapping[str, str] = {}
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
-            _require_changeable(PulumiStack.selected_by(executable, arguments), arguments)
+            _prepare_change(PulumiStack.selected_by(executable, arguments), arguments)
         if arguments and arguments[0] in ("plan", "apply"):
             from talos_stacks.pulumi_cli import plans  # slow to import
 
             command = plans.pulumi_command(executable, arguments, wait_for_nodes)
             arguments, on_success = command.arguments, command.on_success
             needs_nodes = command.needs_nodes
-            variables.update(command.environment)
+            plan_variables = command.environment
+        variables = {**os.environ, **plan_variables}  # with a passphrase that was just typed
         if uses_deployed_providers(arguments, variables) and not {"-h", "--help"} & {*arguments}:
             stack = PulumiStack.selected_by(executable, arguments)
             stack.require_safe_start(arguments, variables)
@@ -127,8 +129,10 @@ def _needs_open_ports(arguments: Sequence[str]) -> bool:
     return arguments[0] in NODE_COMMANDS
 
 
-def _require_changeable(stack: PulumiStack, arguments: Sequence[str]) -> None:
+def _prepare_change(stack: PulumiStack, arguments: Sequence[str]) -> None:
     require_unlocked(stack)
+    if "--non-interactive" not in arguments:  # Our checks need it too, and do not get what is typed for Pulumi.
+        ask_for_passphrase(stack.name, stack.folder)
     if arguments[0] in _WITHOUT_PROGRAM:
         stack.reject_newer_state()
     plans = [*values_in_variables(["--plan"], os.environ), *flag_values(arguments, "--plan")]

@@ -19,6 +19,7 @@ from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptio
 from talos_stacks.pulumi_cli.file_digests import digest_each_file
 from talos_stacks.pulumi_cli.help_page import HelpParser
 from talos_stacks.pulumi_cli.lock_holders import describe_lock
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.plan_origin import SINGLE_USE, PlanOrigin, require_fresh
 from talos_stacks.pulumi_cli.preview import PulumiPreview, run_preview
 from talos_stacks.pulumi_cli.saved_erasures import require_saved, save_erasures
@@ -86,6 +87,7 @@ def pulumi_command(
     """
     options = parser(arguments[0]).parse_args(arguments[1:])
     stack = PulumiStack(executable, options.stack)
+    ask_for_passphrase(stack.name, stack.folder)
     deployment = stack.deployment()
     if leftovers := Leftovers(deployment):
         raise PulumiError(

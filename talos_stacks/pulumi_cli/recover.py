@@ -18,6 +18,7 @@ from talos_stacks.pulumi_cli.lock_holders import (
     require_dead_holders,
 )
 from talos_stacks.pulumi_cli.orphans import OrphanError
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.pending_operations import can_leave_orphan as can_leave_orphan  # a released name
 from talos_stacks.pulumi_cli.pending_operations import clean_up, has_orphans, require_access_to_orphans
 from talos_stacks.pulumi_cli.pending_operations import clean_up_operation as clean_up_operation  # a released name
@@ -333,6 +334,7 @@ def run(
     """
     from talos_stacks.pulumi_cli.port_access import close_leftover_ports, closing_ports_if_locked  # slow to import
 
+    ask_for_passphrase(stack.name, stack.folder)
     try:
         with closing_ports_if_locked(stack):
             actions = recover(stack, force, restore, may_leave_orphans=may_leave_orphans)

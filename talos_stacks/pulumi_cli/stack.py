@@ -130,6 +130,11 @@ def project_folder(folder: Path | None) -> Path:
     return next((parent for parent in (start, *start.parents) if (parent / "Pulumi.yaml").is_file()), start)
 
 
+def stack_setting(stack: str, folder: Path | None, key: str) -> str:
+    """Return a top-level value of a stack's file, or "" if it has none. The name may include an organization."""
+    return _top_level_value(project_folder(folder) / f"Pulumi.{stack.rpartition('/')[2]}.yaml", key)
+
+
 def _top_level_value(file: Path, key: str) -> str:
     """Return a value without spaces from a YAML file, or "" if the file or the key is missing."""
     text = file.read_text("utf-8-sig", "replace") if file.is_file() else ""
@@ -169,7 +174,7 @@ class PulumiStack:
 
     def setting(self, key: str) -> str:
         """Return a top-level value of the stack file, or "" if it has none."""
-        return _top_level_value(project_folder(self.folder) / f"Pulumi.{self.short_name}.yaml", key)
+        return stack_setting(self.name, self.folder, key)
 
     def creation_options(self) -> list[str]:
         """Return the options for creating the stack. Without them, Pulumi deletes the stack file's encrypted key."""

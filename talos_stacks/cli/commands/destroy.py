@@ -25,6 +25,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.pulumi_cli.credentials import store_credentials
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
 
@@ -75,6 +76,7 @@ def run(options: argparse.Namespace) -> int:
 def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     topology = load_topology(stack) if stack.has_cluster else None
     destroy_checks.reject_migration(topology)
+    ask_for_passphrase(stack.name, stack.folder)
     _recover_abandoned_run(stack, options)
     target = pulumi.pulumi_stack(stack)
     for action in store_credentials(target):

@@ -20,6 +20,7 @@ from talos_stacks.findings import parse_path
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.organization import qualify
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json, run_pulumi
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
 from talos_stacks.pulumi_cli.tools.settings import requires_pinned_pulumi
@@ -39,7 +40,9 @@ _KNOWN_ERRORS = {
         " cluster runs, switch backends with `talos-stacks pulumi login`, or get a lost state back with"
         " `talos-stacks recover --stack {stack}`"
     ),
-    stack_errors.WRONG_PASSPHRASE: "cannot be read: the passphrase is wrong; correct PULUMI_CONFIG_PASSPHRASE",
+    stack_errors.WRONG_PASSPHRASE: (
+        "cannot be read: the passphrase is wrong; correct PULUMI_CONFIG_PASSPHRASE, or if you typed it, try again"
+    ),
     stack_errors.NO_PASSPHRASE: (
         "cannot be read without its passphrase; set PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE"
     ),
@@ -108,11 +111,13 @@ def create_stack(stack: StackRef) -> None:
     target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
     if elsewhere := stack_errors.explain_other_organization(target):
         raise CliError(elsewhere)
+    ask_for_passphrase(stack.name, stack.folder)
     _run(target.executable, stack, "stack", "select", "--create", *target.creation_options())
 
 
 def set_secret(stack: StackRef, key: str, value: str) -> None:
     """Set a secret in a stack's config. Without ``--raw``, Pulumi would drop the newline that ends a file."""
+    ask_for_passphrase(stack.name, stack.folder)
     _run(pulumi_executable(), stack, "config", "set", "--secret", "--raw", f"{PROJECT}:{key}", stdin=value)
 
 
@@ -194,6 +199,7 @@ def _resources_in(export: dict[str, Any]) -> Resources:
 
 def _run_decrypting(stack: StackRef, *arguments: str) -> dict[str, Any]:
     """Try the Pulumi on PATH, and spend time on its version check only if it fails. All versions decrypt alike."""
+    ask_for_passphrase(stack.name, stack.folder)
     on_path = None if requires_pinned_pulumi() else shutil.which(PULUMI.name)
     unchecked = Path(on_path or pulumi_executable()).resolve()
     try:

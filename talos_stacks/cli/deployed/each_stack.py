@@ -19,6 +19,7 @@ from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.masking import add_secrets, known_secrets
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 
 T = TypeVar("T")
 
@@ -42,6 +43,8 @@ def read_each(
     if not readers:
         return {}
     restore_environment(folder)
+    for name in readers:
+        ask_for_passphrase(name, folder)
     context = multiprocessing.get_context(_START_METHOD)
     with ProcessPoolExecutor(min(at_once, len(readers)), context, _exit_on_interrupt) as pool:
         with terminal_clock.paused():  # A fork could inherit the clock's lock while its thread holds it.

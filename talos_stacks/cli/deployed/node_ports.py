@@ -11,6 +11,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import forwarded_addresses
 
@@ -55,6 +56,7 @@ def reaching_nodes(stack: StackFile, topology: Topology) -> Iterator[None]:
     from talos_stacks.pulumi_cli.port_forwards import Purpose
     from talos_stacks.pulumi_cli.stack import PulumiError
 
+    ask_for_passphrase(stack.name, stack.folder)
     with as_cli_error(), ExitStack() as cleanup:
         try:
             cleanup.enter_context(open_ports(pulumi_stack(stack), Purpose.COMMAND))

@@ -17,6 +17,7 @@ from talos_stacks.pulumi_cli.flags import flag_names
 from talos_stacks.pulumi_cli.launcher import Launch, Runner
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.organization import qualify
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.port_forwards import Purpose
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch
 from talos_stacks.topology.node_ranges import mapping
@@ -101,6 +102,7 @@ def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterat
     if is_opened_by_context or not (has_openstack_gateway or mode):
         yield set()
         return
+    ask_for_passphrase(stack.name, stack.folder)
     purpose = Purpose.PREVIEW if is_update else Purpose.REPAIR
     with as_cli_error(), port_access.open_ports(pulumi_stack(stack), purpose) as resetting:
         yield resetting

@@ -13,6 +13,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
@@ -24,6 +25,7 @@ class NotDeployedError(CliError):
 
 def read(stack: StackFile) -> DeployedState:
     """Read a stack's state. Raises CliError if it is missing or unreadable, or has no machine secrets."""
+    ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor() as executor:  # each Pulumi command is slow, so run both at once
         config = executor.submit(backend.secret_config, stack) if stack.may_have_secrets else None
         return from_resources(stack, backend.decrypted_resources(stack), config.result() if config else {})

@@ -36,6 +36,7 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.project import stack_names
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 
 _CHECKS = (
     check_pulumi,
@@ -101,6 +102,8 @@ def run(options: argparse.Namespace) -> int:
     stack = read(name, folder) if name else None
     prepared = prepare(stack) if stack and stack.has_cluster else None
     subject = CheckTarget(folder, stack, prepared.plan.topology if prepared else None, prepared)
+    if stack:
+        ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor(len(_CHECKS)) as executor:
         results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
     results.insert(0, _describe_selection(name, names))

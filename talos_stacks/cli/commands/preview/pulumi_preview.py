@@ -7,6 +7,7 @@ from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import preview, update_preview
 from talos_stacks.pulumi_cli.lock_holders import describe_lock
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.preview import PulumiPreview as PulumiPreview
 from talos_stacks.pulumi_cli.preview import Step as Step
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -35,4 +36,5 @@ def lock_warning(stack: StackFile) -> str:
 
 
 def _target(stack: StackFile) -> PulumiStack:
+    ask_for_passphrase(stack.name, stack.folder)
     return PulumiStack(pulumi_executable(), stack.name, stack.folder)

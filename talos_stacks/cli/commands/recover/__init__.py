@@ -10,6 +10,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.organization import qualify
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.stack import PulumiStack
 
 _ABOUT = f"""{recover.ABOUT}
@@ -48,6 +49,7 @@ def run(options: argparse.Namespace) -> int:
             raise CliError("--forget-vm and --accept-vm need a complete state; first restore or rebuild it")
         from talos_stacks.cli.commands.recover.vms import accept_vm, forget_vm  # slow to import
 
+        ask_for_passphrase(stack.name, stack.folder)
         if options.forget_vm is not None:
             return forget_vm(stack, target, options.forget_vm)
         return accept_vm(stack, target, options.accept_vm)

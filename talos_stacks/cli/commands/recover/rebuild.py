@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.cli.commands.recover.running_cluster import MANUAL, read_secrets
 from talos_stacks.cli.commands.up.planning import UpdateRequest, plan_update
-from talos_stacks.cli.commands.up.preparation import ask, ask_for_passphrase, open_stack
+from talos_stacks.cli.commands.up.preparation import ask, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import desired_machines, load_topology
@@ -23,6 +23,7 @@ from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, check_rebuildable
 from talos_stacks.pulumi_cli import port_access, recover
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.port_forwards import Purpose
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, NO_STACK
@@ -98,7 +99,7 @@ def _confirm(stack: StackFile, target: PulumiStack, topology: Topology, *, yes: 
         "If the state is in another backend, or `talos-stacks recover` lists a backup, use that instead."
     )
     ask("Rebuild the state?", "the state was not rebuilt", yes=yes)
-    ask_for_passphrase(stack, target)
+    ask_for_passphrase(stack.name, stack.folder)
 
 
 def _read_through_gateway(target: PulumiStack, topology: Topology, roster: Roster, credentials: Credentials) -> Bundle:

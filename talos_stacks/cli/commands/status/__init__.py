@@ -21,6 +21,7 @@ from talos_stacks.cli.options import (
     selected_stack_ref,
 )
 from talos_stacks.project import stack_names
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 
 _ABOUT = """Show the current state of all nodes, etcd and the Kubernetes API, and what is wrong with them. Nothing is
 changed. A node that does not respond within three seconds is reported as unknown, never as gone.
@@ -95,6 +96,8 @@ def run(options: argparse.Namespace) -> int:
     stack = selected_stack_ref(options)
     if not stack.path.is_file():  # report a missing stack file before looking for Pulumi
         stack = selected_stack(options)
+    if not options.talosconfig:
+        ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor() as executor:
         resources = None if options.talosconfig else executor.submit(backend.decrypted_resources, stack)
         from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state

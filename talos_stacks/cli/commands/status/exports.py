@@ -1,7 +1,7 @@
 """Decrypt the states of several stacks in the background. This module must be quick to import."""
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -10,6 +10,7 @@ from pathlib import Path
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 
 _AT_ONCE = min(16, 2 * (os.cpu_count() or 1) + 1)
 """Pulumi derives each stack's key, which keeps a core busy. More processes would slow down the command's own work."""
@@ -32,8 +33,10 @@ class Export:
 
 
 @contextmanager
-def exporting(folder: Path, names: Iterable[str]) -> Iterator[dict[str, Export]]:
+def exporting(folder: Path, names: Collection[str]) -> Iterator[dict[str, Export]]:
     """Run Pulumi during the block. Afterwards the yielded dict has each stack's export, and no thread is left."""
+    for name in names:
+        ask_for_passphrase(name, folder)
     exports: dict[str, Export] = {}
     pool = ThreadPoolExecutor(_AT_ONCE)
     try:

@@ -1,7 +1,5 @@
 """Get a stack ready for an update: create it if it is missing, and recover it if its last update was killed."""
 
-import getpass
-import os
 import sys
 
 from talos_stacks import terminal_clock
@@ -14,14 +12,13 @@ from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
+from talos_stacks.pulumi_cli.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
 from talos_stacks.pulumi_cli.pending_operations import can_leave_orphan
 from talos_stacks.pulumi_cli.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.leftovers import Leftovers
-
-_PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
 
 
 def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:
@@ -36,7 +33,7 @@ def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: boo
     holders = current_holders(target)
     with closing_ports_if_locked(target):
         require_dead_holders(target, holders, force=False)
-    ask_for_passphrase(stack, target)
+    ask_for_passphrase(stack.name, stack.folder)
     try:
         deployment = None if holders else target.deployment()
     except PulumiError as error:
@@ -87,17 +84,6 @@ def ask(question: str, refusal: str, *, yes: bool) -> None:
             raise CliError(refusal)
 
 
-def ask_for_passphrase(stack: StackFile, target: PulumiStack) -> None:
-    """Ask once, as Pulumi would, because none of the Pulumi commands that follow can."""
-    if sys.stdin.isatty() and target.setting("encryptionsalt") and not _has_passphrase():
-        with terminal_clock.paused():
-            os.environ[_PASSPHRASE] = getpass.getpass(f"Passphrase of {stack.name}: ")
-
-
-def _has_passphrase() -> bool:
-    return _PASSPHRASE in os.environ or f"{_PASSPHRASE}_FILE" in os.environ
-
-
 def _create(stack: StackFile, target: PulumiStack, *, yes: bool) -> None:
     url = target.backend_url()
     missing = f"stack {target.name} does not exist in {url}"
@@ -114,10 +100,10 @@ def _create(stack: StackFile, target: PulumiStack, *, yes: bool) -> None:
             f" organization that has it; name that with `--stack ORGANIZATION/{stack.name}`."
             f" Only if the cluster is new, create it with `talos-stacks pulumi stack init {stack.name}`"
         )
-    if not (is_cloud(url) or target.creation_options() or _has_passphrase()):
+    if not (is_cloud(url) or target.creation_options() or has_passphrase()):
         raise CliError(
             f"{missing}, and creating it needs a passphrase for its secrets; choose one, keep it safe, and set"
-            f" {_PASSPHRASE} or {_PASSPHRASE}_FILE"
+            f" {PASSPHRASE} or {PASSPHRASE}_FILE"
         )
     ask(f"Stack {target.name} does not exist in {url}. Create it?", f"{missing} and was not created", yes=yes)
     backend.create_stack(stack)
