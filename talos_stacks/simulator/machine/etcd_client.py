@@ -122,7 +122,7 @@ class EtcdClient:
         return base64.b64decode(pairs[0].get("value", "")) if pairs else None
 
     async def range(self, prefix: str) -> dict[str, bytes]:
-        """Return the keys and values below ``prefix``, which must end in a slash."""
+        """Return the keys that start with ``prefix``, and their values."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         pairs = (await self.call("/v3/kv/range", {"key": to_base64(prefix), "range_end": to_base64(end)})).get(
             "kvs", ()

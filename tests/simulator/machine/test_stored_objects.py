@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.simulator.machine.kubernetes.control_plane import _delete_unusable_objects
 from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes
-from talos_stacks.simulator.machine.mini_apiserver.objects import Objects
+from talos_stacks.simulator.machine.mini_apiserver.objects import NAMESPACE, Objects
 
 NODE = {"metadata": {"name": "w1"}, "status": {}}
 DEFINITION = "/registry/apiextensions.k8s.io/customresourcedefinitions/serviceaccounts.talos.dev"
@@ -50,6 +50,14 @@ async def test_every_stored_object_has_a_kind_and_a_uid():
     stored = [json.loads(value) for value in (await etcd.range("/registry/")).values()]
     assert sorted(item["kind"] for item in stored) == sorted(["Node", *(kind.name for kind in kinds)])
     assert all(item["apiVersion"] and item["metadata"]["uid"] for item in stored)
+
+
+@pytest.mark.asyncio
+async def test_system_namespace_is_stored_with_the_uid_that_is_served():
+    objects = Objects(session_of(etcd := Etcd()))
+    served = await objects.get(NAMESPACE, "", "kube-system")
+    assert served["metadata"]["uid"] and served == json.loads(etcd["/registry/namespaces/kube-system"])
+    assert served in await objects.list_all(NAMESPACE, "")
 
 
 @pytest.mark.asyncio

@@ -84,9 +84,9 @@ class Objects:
         """Return one object, or None."""
         if (kind.api_version, kind.name) in operators.KINDS:
             return next((obj for obj in await self.list_all(kind, namespace) if obj["metadata"]["name"] == name), None)
+        if kind == NAMESPACE:
+            await self.ensure_system_namespaces()
         stored = await local_etcd(self._session).get(_prefix(kind, namespace) + name)
-        if not stored and kind == NAMESPACE and name in _SYSTEM_NAMESPACES:
-            return _system_namespace(name)
         return await self._load(kind, stored) if stored else None
 
     async def list_all(self, kind: Kind, namespace: str) -> list[Object]:
@@ -94,14 +94,18 @@ class Objects:
         if (kind.api_version, kind.name) in operators.KINDS:
             simulated = self.simulated.objects(kind.api_version, kind.name)
             return [obj for obj in simulated if namespace in ("", obj["metadata"]["namespace"])]
-        stored = [
-            await self._load(kind, value)
-            for value in (await local_etcd(self._session).range(_prefix(kind, namespace))).values()
-        ]
-        if kind != NAMESPACE:
-            return stored
-        by_name = {item["metadata"]["name"]: item for item in (*map(_system_namespace, _SYSTEM_NAMESPACES), *stored)}
-        return [by_name[name] for name in sorted(by_name)]
+        if kind == NAMESPACE:
+            await self.ensure_system_namespaces()
+        stored = await local_etcd(self._session).range(_prefix(kind, namespace))
+        return [await self._load(kind, value) for value in stored.values()]
+
+    async def ensure_system_namespaces(self) -> None:
+        """Create the missing ones. The UID of kube-system identifies a cluster, also in its snapshots."""
+        prefix = _prefix(NAMESPACE, "")
+        stored = await local_etcd(self._session).range(prefix)
+        for name in _SYSTEM_NAMESPACES:
+            if prefix + name not in stored:
+                await self.write(NAMESPACE, "", name, lambda before: before or {"metadata": {}})
 
     async def _load(self, kind: Kind, stored: bytes) -> Object:
         obj: Object = json.loads(stored)
@@ -163,7 +167,3 @@ def merge_patch(old: Any, patch: Any) -> Any:
 def _prefix(kind: Kind, namespace: str) -> str:
     group = f"{kind.group}/" if kind == _TALOS_ACCOUNT else ""
     return f"/registry/{group}{kind.plural}/{f'{namespace}/' if namespace else ''}"
-
-
-def _system_namespace(name: str) -> Object:
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}

@@ -265,6 +265,7 @@ class KubeApi:
         return mirrors if path.endswith("/pods") else []
 
     async def _register(self, request: Request, name: str) -> Response:
+        await self._objects.ensure_system_namespaces()
         await publish_cas(self._session, self._objects)
         await self.tokens.ensure_secret()
         if not await self.tokens.is_valid(request.headers.get("authorization", "").removeprefix("Bearer ")):
