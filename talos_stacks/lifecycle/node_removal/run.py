@@ -198,7 +198,8 @@ class _Removal:
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
                     break
-                self._wait_options.report(progress.step(self._machine, step.value, observed.state.value))
+                action = "reset" if step is RemovalStep.RESET and self._alone else step.value  # a destroy never drains
+                self._wait_options.report(progress.step(self._machine, action, observed.state.value))
                 await self._steps[step]()
             except (KubernetesError, TalosError) as error:
                 attempts -= 1

@@ -36,6 +36,7 @@ async def test_destroy_resets_all_machines_together(destroyed):
     assert sorted(destroyed.changes) == ["Reset cp1", "Reset w1"]
     assert times == [0, 0]
     assert not any(request.graceful for request in destroyed.requests("Reset"))
+    assert "next: reset" in str(destroyed.lines) and "drain" not in str(destroyed.lines)
 
 
 async def test_destroy_leaves_another_machine_alone_with_a_warning(destroyed):
