@@ -39,7 +39,7 @@ def test_commands_share_the_ports_and_close_them_however_they_end(platform, answ
         eventually(lambda: open_ports(lab) == set(), what="the ports of the killed command to close")
 
         assert "no changes" in lab.cli("preview", "--refresh").lower()
-        assert "2 of 2 deployed nodes answer" in lab.cli("doctor", fails=True)  # The project has no .venv.
+        assert "2 of 2 deployed nodes answer" in lab.cli("doctor")
         assert open_ports(lab) == set()
         lab.cli("destroy", "--yes")
         assert open_ports(lab) == set() and lab.journal("violation") == []
