@@ -41,3 +41,10 @@ def test_failed_call_neither_hides_a_bad_change_nor_blocks_its_remedy(operation)
     baseline = Baseline.of(operation)
     sample = [fault for fault in baseline.faults if fault.is_in_sample(ONE_IN_BAD_CHANGE)]
     assert list(baseline.find_problems(sample)) == []
+
+
+@pytest.mark.slow
+def test_command_that_continues_a_reboot_leaves_no_node_cordoned():
+    baseline = Baseline.of(next(operation for operation in OPERATIONS if operation.name == "reboot workers"))
+    faults = [fault for fault in baseline.faults if fault.call.text == "uncordon w1"]
+    assert faults and list(baseline.find_problems(faults)) == []

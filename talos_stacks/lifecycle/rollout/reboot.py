@@ -100,10 +100,17 @@ class RollingReboot:
         await self._runner.begin(operation)
         try:
             await self._runner.finish(operation)
+        except Exception:
+            operation.may_be_cordoned = await self._may_be_cordoned(node)  # The runner's uncordon can fail too.
+            raise
         finally:
             if not operation.may_be_cordoned:  # Its records hold back the other nodes, and a second reboot cannot help.
                 self.rebooted.append(node.name)
         self._wait_options.report(progress.activity(node, "is back"))
+
+    async def _may_be_cordoned(self, node: Node) -> bool:
+        records = await read_open_records([node], self._members, self._credentials)
+        return isinstance(records, Unknown) or node.name in records.names_with(Work.DRAIN)
 
     async def _get_credentials(self) -> Credentials:
         return self._credentials
