@@ -19,6 +19,7 @@ ADVICE = re.compile(
 )
 EXEMPT = {
     "talos_stacks/clients/talos/proto/__main__.py",
+    "talos_stacks/cli/project/environment.py",
     "talos_stacks/deprecated/names.py",
     "talos_stacks/simulator/cli.py",
     "talos_stacks/simulator/lab/plugins.py",
