@@ -222,7 +222,7 @@ def test_static_pod_that_misses_a_volume_warns(tmp_path: Path) -> None:
 
 
 def test_partition_that_hides_a_volume_warns(tmp_path: Path) -> None:
-    text = "machine: {disks: [{device: /dev/sdx, partitions: [{mountpoint: %s}]}]}\n"
+    text = "machine: {disks: [{device: /dev/disk/by-id/other, partitions: [{mountpoint: %s}]}]}\n"
     refused, (line,) = check(tmp_path, text % "/var/mnt/fast/")
     assert refused == () and "mounts a partition at /var/mnt/fast/, which hides volume fast (patches/worker/" in line
     assert check(tmp_path, text % "/var/mnt/slow") == ((), ())
