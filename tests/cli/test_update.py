@@ -3,6 +3,7 @@
 import io
 import json
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Callable
@@ -124,7 +125,11 @@ def test_patches_newer_than_the_project_are_enabled(stack: str, update: Update, 
     before = configs(project)
     code, out, _ = update("--yes")
     assert code == 0 and own_patches(project) == set()
-    assert "the patch files change no machine config" in out and configs(project) == before
+    if stack == "prod":  # The upgrade notes name this corrected rule of the firewall.
+        changes = re.findall(r"^    [-+~] (\S+?):", out.partition("machine config of")[2], re.MULTILINE)
+        assert set(changes) == {"NetworkRuleConfig/cilium-hubble"}
+    else:
+        assert "the patch files change no machine config" in out and configs(project) == before
     assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
     assert "talos-lifecycle" in (project / "Pulumi.yaml").read_text()
 
