@@ -4,6 +4,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.unmet import Unmet
 from talos_stacks.health.workload.spec import GUIDE, SKIP
 from talos_stacks.lifecycle.node.damage import Watch
+from talos_stacks.lifecycle.node.open_records import describe_removal
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord
 
 _MANUAL = f"{GUIDE}#if-an-application-does-not-come-back"
@@ -44,4 +45,4 @@ def describe_damage(record: RecoveryRecord, unmet: Unmet) -> str:
 
 
 def _describe_acceptance(record: RecoveryRecord) -> str:
-    return f"if you accept the loss, run `kubectl annotate node {record.holder} {record.key}-`"
+    return f"if you accept the loss, run {describe_removal(record.holder, record.key)}"
