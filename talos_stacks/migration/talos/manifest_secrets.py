@@ -14,10 +14,12 @@ from talos_stacks.migration.talos.known_secrets import KnownSecrets
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 _VALUE = re.compile(r"""(?:[&!]\S*\s+)*(?:(["'])(?P<quoted>.*)\1|(?P<other>.*\S))\s*""", re.DOTALL)
 """The source of a scalar. Its anchor, its tag and its quotes are not part of the value."""
-_COMMENT = re.compile(r"#[ \t]*(\S[^\r\n]*(?:\r?\n[ \t]*#[^\r\n]*)*)")
-"""Consecutive comment lines, which can hold a whole Secret that is commented out."""
+_COMMENT = re.compile(r"#[ \t]*(\S[^\r\n]*(?:[\r\n]\s*#[^\r\n]*)*)")
+"""Comment lines with only blank lines between them, which can hold a whole Secret that is commented out."""
 _REFERRING_FLAG = re.compile(r"--[\w-]+-(?:name|namespace|file|path|dir)=[\w./$()-]+(?!\S)")
 """A flag such as --secret-name=ca or --token-file=/run/token, which only says where a secret is."""
+_FLAG_BEFORE_VALUE = re.compile(r"--?[\w.-]+(?<!-file)(?<!-path)(?<!-dir)")
+"""An argument whose value is the next one, unless that value only says where a file is."""
 _PUBLIC_KEYS = ("caBundle",)
 """The keys whose values are encoded like secrets, but are public."""
 
@@ -44,15 +46,37 @@ def find_secret_spans(text: str, known: KnownSecrets) -> list[SecretSpan] | None
         roots = parse_entries(text)
     except ConfigError:
         return None
+    if not all(isinstance(root.node, MappingNode) for root in roots):  # not a manifest
+        return None
     has_known = bool(known.names_in(text))
     finder = _Finder(text, known if has_known else KnownSecrets({}))
+    objects = [secret for root in roots for secret in _secret_objects(root)]
     secrets = [secret for root in roots for item in listed_objects(root) for secret in finder.secrets_of(item)]
+    secrets += [value for secret in objects for value in _data_of(secret)]
     # An alias has the position of its anchor, so one value can be found several times.
     by_start = {span.start: span for span in (finder.span_of(node, words) for node, words in secrets)}
-    spans = sorted((*by_start.values(), *finder.secret_comments(roots)), key=lambda span: span.start)
+    spans = sorted((*by_start.values(), *finder.secret_comments(roots, objects)), key=lambda span: span.start)
     if has_known and known.names_in(_outside(text, spans)):  # a secret spans several values
         return None
     return spans
+
+
+def _secret_objects(root: Entry) -> Iterator[Entry]:
+    """Yield the Secrets with data at any depth, because the values of a chart or an operator can hold whole objects."""
+    for entry in root.walk():
+        kind = _text_at(entry, "kind")
+        if kind == "SecretList":  # its items need no kind
+            yield from entry.items_at("items")
+        elif kind == "Secret" and any(map(entry.get, DATA_KEYS)):
+            yield entry
+
+
+def _data_of(secret: Entry) -> Iterator[tuple[Node, tuple[str, ...]]]:
+    name = _text_at(secret, "metadata", "name")
+    for section in secret.keys:
+        for entry in section.walk() if section.path[-1] in DATA_KEYS else ():
+            if entry.text and not entry.is_empty:
+                yield entry.node, (name, str(entry.path[-1]))
 
 
 def _outside(text: str, spans: Sequence[SecretSpan]) -> str:
@@ -67,7 +91,7 @@ class _Finder:
     known: KnownSecrets
 
     def secrets_of(self, item: Entry) -> Iterator[tuple[Node, tuple[str, ...]]]:
-        """Yield the secret keys and values of one Kubernetes object, each with the words for its name."""
+        """Yield the keys and values of one object that are known or look secret, each with the words for its name."""
         kind = _text_at(item, "kind")
         name = _text_at(item, "metadata", "name")
         for entry in item.walk():
@@ -76,8 +100,7 @@ class _Finder:
                     yield key, (name, "key")
             for child in entry.children:
                 label = _label(entry, child)
-                is_data = kind == "Secret" and child.path[len(item.path)] in DATA_KEYS and not child.is_empty
-                if child.text and (is_data or self._is_secret(kind, label, child.text)):
+                if child.text and self._is_secret(kind, label, child.text):
                     yield child.node, (name, label)
 
     def _is_secret(self, kind: str, label: str, value: str) -> bool:
@@ -96,25 +119,38 @@ class _Finder:
         start, end = match.span("quoted" if match["quoted"] else "other")
         return SecretSpan(start, end, words)
 
-    def secret_comments(self, roots: Sequence[Entry]) -> Iterator[SecretSpan]:
-        """Yield the comments that have a secret. A comment is whatever follows a # between two scalars."""
+    def secret_comments(self, roots: Sequence[Entry], secrets: Sequence[Entry]) -> Iterator[SecretSpan]:
+        """Yield the comments that have a secret, or are inside of ``secrets``, where they may have an earlier value.
+
+        A comment is whatever follows a # between two scalars.
+        """
+        inside = [range(secret.node.start_mark.index, secret.node.end_mark.index) for secret in secrets]
         nodes = [entry.node for root in roots for entry in root.walk()]
         nodes += [key for node in nodes if isinstance(node, MappingNode) for key, _ in node.value]
         scalars = {(node.start_mark.index, node.end_mark.index) for node in nodes if isinstance(node, ScalarNode)}
         position = 0
         for start, end in (*sorted(scalars), (len(self.text), len(self.text))):
             for comment in _COMMENT.finditer(self.text, position, start):
-                if self.known.names_in(comment[1]) or manifest_looks_secret(comment[1]):
+                is_in_secret = any(comment.start() in positions for positions in inside)
+                if is_in_secret or self.known.names_in(comment[1]) or manifest_looks_secret(comment[1]):
                     yield SecretSpan(comment.start(1), comment.end(1), ("manifest", "comment"))
             position = end
 
 
 def _label(parent: Entry, child: Entry) -> str:
-    """Return the name of a value: its key, or the name beside it, as in the environment of a container."""
+    """Return the name of a value: its key, the name beside it, the flag before it, or the key of its list."""
     key = child.path[-1]
-    if key == "value" and (name := _text_at(parent, "name")):
-        return name
-    return key if isinstance(key, str) else ""
+    outer = parent.path[-1] if parent.path and isinstance(parent.path[-1], str) else ""
+    if key == "value":
+        names = (_text_at(parent, "name"), _text_at(parent, "key"), outer)
+        # A secret is named after its label, so the label must not be one.
+        return next((name for name in names if name and not manifest_looks_secret(name)), key)
+    if isinstance(key, str):
+        return key
+    before = parent.items[key - 1].text if key else ""
+    if _FLAG_BEFORE_VALUE.fullmatch(before) and not child.text.startswith(("-", "$(")):
+        return before
+    return outer
 
 
 def _text_at(entry: Entry, *path: str) -> str:

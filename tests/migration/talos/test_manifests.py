@@ -12,6 +12,8 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
+from talos_stacks.migration.talos.known_secrets import KnownSecrets
+from talos_stacks.migration.talos.manifest_secrets import find_secret_spans
 from talos_stacks.simulator.lab.secret_formats import formatted_secrets
 from tests.documents import document
 from tests.migration.talos.clusters import ExampleCluster, OlderCluster, configurations
@@ -77,6 +79,40 @@ def test_only_the_secrets_of_a_manifest_are_encrypted(tmp_path):
     assert "hush" not in "".join(result.files.values())
     assert result.files[FILE].count(ACCOUNT) == 2 and "  tls.key: <secret loginTlsKey>\n" in result.files[FILE]
     assert result.secrets["loginTlsKey"] == "hushAAAA"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        kubernetes_object("HelmRelease", "spec: {values: {extraObjects: [{kind: Secret, stringData: {db: hush}}]}}\n"),
+        kubernetes_object("SecretList", "items: [{data: {db: hush}}]\n"),
+        kubernetes_object("List", "items: [{kind: List, items: [{kind: Secret, data: {db: hush}}]}]\n"),
+        kubernetes_object("Secret", "stringData:\n  # a: hush\n  b: c # was hush\n  # d: hush\n"),
+        f"# kind: Secret\n\n# data:\n#   db: hush\n{ACCOUNT}",
+        kubernetes_object("Pod", "spec: {args: [run, --token, hush, --client-secret, hush]}\n"),
+        kubernetes_object("Login", "spec: {password: {value: hush}, tokens: [hush]}\n"),
+        kubernetes_object("Login", "spec: {set: [{key: db.password, value: hush}]}\n"),
+    ],
+    ids=["embedded", "SecretList", "nested List", "earlier values", "commented out", "flags", "outer key", "pair"],
+)
+def test_secret_that_only_its_surroundings_give_away_is_found(text):
+    spans = find_secret_spans(text, KnownSecrets({}))
+    assert sum(text[span.start : span.end].count("hush") for span in spans) == text.count("hush")
+
+
+def test_surroundings_of_a_secret_stay_readable():
+    pod = kubernetes_object("Pod", "spec: {args: [--token-file, /run/a, --token, $(A), --secret, --verbose]}\n")
+    text = f"# Source: a.yaml\n{SECRET}---\n# Source: b.yaml\n{pod}"
+    assert [text[span.start : span.end] for span in find_secret_spans(text, KnownSecrets({}))] == ["hushAAAA"]
+
+
+def test_secret_is_not_named_after_another_one():
+    text = kubernetes_object("Login", "spec: {key: 'token=hush', value: 'token=hush'}\n")
+    assert [span.words[1] for span in find_secret_spans(text, KnownSecrets({}))] == ["key", "spec"]
+
+
+def test_text_without_objects_is_not_searched_as_a_manifest(tmp_path):
+    assert "hush" not in "".join(import_example(with_manifest("password=hush\n"), tmp_path).result.files.values())
 
 
 def test_manifest_that_the_source_encrypts_as_a_whole_stays_one_secret(tmp_path):
