@@ -76,8 +76,8 @@ class OutcomeCheck:
         records = await self._read_records()
         if not isinstance(records, Unknown):
             self._require_uncordoned(records)
-        await self._repeat_gates(answers, known, records)
-        problems = [f"{node.name} is held" for node in self._topology.held]
+        problems = await self._repeat_gates(answers, known, records)
+        problems += [f"{node.name} is held" for node in self._topology.held]
         for node in self._nodes:
             if problem := self._describe(node, answers[node.name]):
                 problems.append(problem)
@@ -94,7 +94,7 @@ class OutcomeCheck:
         """Remove the records of the nodes that pass their gates now. An update of some resources waits for no other."""
         records = await self._read_records()
         if not isinstance(records, Unknown):
-            await self._gates.clear_passing(self._nodes, records)
+            await self._gates.check_briefly(self._nodes, (), records)
 
     async def describe_open_records(self, unchecked: Collection[str]) -> list[str]:
         """Describe the work that is still unfinished, with its way out, or else what stays unknown."""
@@ -106,18 +106,22 @@ class OutcomeCheck:
             problem += f", and {join_names(sorted(unchecked))} may still have changes of the update that did not finish"
         return [f"{problem}; run `up` again when Kubernetes is reachable"]
 
-    async def _repeat_gates(self, answers: _Answers, known: NodesInState, records: OpenRecords | Unknown) -> None:
-        """Wait for the nodes that respond, unless only dead nodes retire: that takes nothing down, and is a repair."""
+    async def _repeat_gates(self, answers: _Answers, known: NodesInState, records: OpenRecords | Unknown) -> list[str]:
+        """Wait for the nodes that respond. During a repair, only return what fails.
+
+        It is a repair if only dead nodes retire, which takes nothing down, or if etcd has an alarm.
+        """
         records = OpenRecords.of((), ()) if isinstance(records, Unknown) else records
         if not (known.changed or records.names_with(Work.HEALTH_GATE, Work.SOAK)):
-            return
+            return []
         queried = [node for node in self._nodes if node.name in answers]
         responding = [node for node in queried if not isinstance(answers[node.name], TalosError)]
         retiring = [node for node in self._topology.retiring if node.name in known.leaving]
-        if retiring and _silent(retiring, await self._query(retiring)) == retiring:
-            await self._gates.clear_passing(responding, records)
-        else:
-            await self._gates.require(responding, known.changed, records)
+        are_dead = retiring and _silent(retiring, await self._query(retiring)) == retiring
+        if are_dead or await self._gates.has_etcd_alarm():
+            return await self._gates.check_briefly(responding, known.changed, records)
+        await self._gates.require(responding, known.changed, records)
+        return []
 
     async def _read_records(self) -> OpenRecords | Unknown:
         return await read_open_records(self._topology.nodes, self._topology.members, self._credentials)

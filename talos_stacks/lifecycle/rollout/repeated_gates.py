@@ -25,6 +25,8 @@ from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.topology import Node, Topology
 
+_NOT_PASSED = "has not passed its health gate since an earlier run changed it"
+
 
 class RepeatedGates:
     """The gates at the end of an update. They come after its steps, which may be the repair."""
@@ -44,8 +46,6 @@ class RepeatedGates:
         unverified = [node for node in nodes if node.name in records.names_with(Work.HEALTH_GATE)]
         suspects = [node for node in nodes if node in unverified or node.name in changed]
         soaking = [node for node in nodes if node.name in records.names_with(Work.SOAK)]
-        if not (suspects or soaking) or await self._has_etcd_alarm():
-            return
         try:
             await self._wait_until_healthy(suspects, self._wait_options)
             await self._verify(unverified, records, self._wait_options)
@@ -59,18 +59,24 @@ class RepeatedGates:
         except KubernetesError as error:
             raise OperationError(f"cannot repeat the health checks of an earlier change: {error}") from None
 
-    async def clear_passing(self, nodes: Sequence[Node], records: OpenRecords) -> None:
-        """Remove the record of each node that passes within seconds, in an update that must not wait for them."""
-        briefly = replace(QUICK_PROBE, timeout=min(QUICK_PROBE.timeout, self._wait_options.timeout))
+    async def check_briefly(self, nodes: Sequence[Node], changed: Collection[str], records: OpenRecords) -> list[str]:
+        """Give the same nodes only seconds, in an update that must not wait for them.
 
-        async def clear(node: Node) -> None:
+        A node that passes loses its record. The result describes those that fail, and have no record to say so.
+        """
+        briefly = replace(QUICK_PROBE, timeout=min(QUICK_PROBE.timeout, self._wait_options.timeout))
+        unverified = records.names_with(Work.HEALTH_GATE)
+
+        async def check(node: Node) -> str:
             try:
                 await self._wait_until_healthy([node], briefly)
-                await self._verify([node], records, briefly)
-            except (NotReady, KubernetesError):
-                pass  # The record stays, and the update reports it.
+                await self._verify([node] if node.name in unverified else [], records, briefly)
+            except (NotReady, KubernetesError) as error:
+                return "" if node.name in unverified else f"{node.name} {_NOT_PASSED}: {error}"
+            return ""
 
-        await asyncio.gather(*(clear(node) for node in nodes if node.name in records.names_with(Work.HEALTH_GATE)))
+        suspects = (node for node in nodes if node.name in unverified or node.name in changed)
+        return [problem for problem in await asyncio.gather(*map(check, suspects)) if problem]
 
     async def _wait_until_healthy(self, nodes: Sequence[Node], wait_options: WaitOptions) -> None:
         checks = [(node, control_plane() if node.is_controlplane else WORKER) for node in nodes]
@@ -93,7 +99,7 @@ class RepeatedGates:
                 await MachineNode(task, client_pool, wait_options).wait_for_workload()
         await LeaseGate(self._control_planes, self._credentials, wait_options).wait_for_unverified(nodes)
 
-    async def _has_etcd_alarm(self) -> bool:
+    async def has_etcd_alarm(self) -> bool:
         """No kubelet can renew its Lease during an alarm, and this update may be a part of its repair."""
         async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
             control_planes = [NodeRef.of(node) for node in self._control_planes]
@@ -105,8 +111,8 @@ class RepeatedGates:
 
 def _describe_ways_out(node: Node, records: OpenRecords) -> str:
     message = (
-        f"{node.name} has not passed its health gate since an earlier run changed it; fix the cause or revert that"
-        " change, and run `talos-stacks up`. To go on without the node, set `hold: true`"
+        f"{node.name} {_NOT_PASSED}; fix the cause or revert that change, and run `talos-stacks up`. To go on without"
+        " the node, set `hold: true`"
     )
     if node.name in records.names_with(Work.HEALTH_GATE):
         removal = describe_removal(records.nodes[node.name].name, UNVERIFIED)

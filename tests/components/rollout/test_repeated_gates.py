@@ -1,12 +1,13 @@
 """Pulumi records a change whose gate has failed. The same update then has no step for it, and must still fail."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.deployed.update_record import UpdateRecord
+from talos_stacks.health import etcd_alarms
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK, UNVERIFIED
@@ -150,6 +151,22 @@ async def test_only_a_dead_node_retires_while_another_is_broken(broken, is_dead)
             await repeat(broken)
         return
     broken.memory["w2"].power_off()
+    await repeat(broken)
+    assert is_unverified(broken.memory)
+
+
+async def test_update_that_only_retires_a_dead_node_names_the_broken_one_without_a_record(stack):
+    memory = stack.deploy(workers=2)
+    stack.state = replace(stack.state, begun=BegunUpdate({"w1": Targets()}, is_unfinished=True))
+    crash_kubelet(memory)
+    stack.node_settings["w2"] = {"retire": True}
+    memory["w2"].power_off()
+    await repeat(stack)
+    assert any("not verified: w1 has not passed its health gate" in warning for warning in memory.warnings)
+
+
+async def test_etcd_alarm_does_not_fail_the_update_that_may_repair_it(broken, monkeypatch):
+    monkeypatch.setattr(etcd_alarms, "active_alarms", AsyncMock(return_value=[Mock(kind="NOSPACE")]))
     await repeat(broken)
     assert is_unverified(broken.memory)
 
