@@ -249,7 +249,7 @@ class TestRunningNodes:
 
     def test_value_set_by_no_file_is_reported_as_removed(self, run: Run, machines: dict[str, str]) -> None:
         machines["lab-worker-01"] = machines["lab-worker-01"].replace(
-            "    sysctls:\n", "    sysctls:\n        vm.x: '1'\n"
+            "    sysctls:\n", "    sysctls:\n        vm.x: '17'\n"
         )
         code, out, _ = run("diff", "--node", "lab-worker-01")
         assert code == 2 and '  - machine.sysctls["vm.x"] (not shown)  no file sets it\n' in out
