@@ -149,6 +149,9 @@ async def _booted(client_pool: ClientPool, machine: Addressable) -> Unmet | None
     with contextlib.suppress(TalosError):
         if "etcd" in stage and (await (await client_pool.client(machine)).etcd_status()).is_learner:
             return Unmet(f"{stage}, and the etcd member is still a learner", _etcd_hint(machine))
+    with contextlib.suppress(TalosError):
+        if "kubelet" in stage and (crash := await _kubelet_crash(client_pool, machine)):
+            return Unmet(f"{stage}; {crash.seen}", crash.hint)
     return Unmet(stage, f"see `talosctl -n {machine.address} services` and `talosctl -n {machine.address} dmesg`")
 
 
@@ -202,6 +205,14 @@ async def _kubelet_healthy(client_pool: ClientPool, machine: Addressable) -> Unm
     if outdated := await kubelet.outdated(client, service):
         return outdated
     return unmet and await kubelet.with_last_error(client, service, unmet)
+
+
+async def _kubelet_crash(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+    client = await client_pool.client(machine)
+    service = (await client.services()).get("kubelet")
+    if service and service.has_crashed and (unmet := _unhealthy(machine, "kubelet", service)):
+        return await kubelet.with_last_error(client, service, unmet)
+    return None
 
 
 def etcd_voter(peers: Sequence[Addressable]) -> Condition:

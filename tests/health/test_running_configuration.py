@@ -3,13 +3,14 @@
 import json
 from datetime import datetime
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from talos_stacks.clients.talos import Client, NotReady
-from talos_stacks.clients.talos.models import Resource
+from talos_stacks.clients.talos.models import MachineStatus, Resource, Stage
 from talos_stacks.health import crashes, vip
-from talos_stacks.health.conditions import KUBERNETES
+from talos_stacks.health.conditions import BOOTED, KUBERNETES
 from talos_stacks.health.propagation import is_pending
 from talos_stacks.machinery.pki import new_token
 from talos_stacks.simulator.machine import durations
@@ -245,3 +246,16 @@ class Log:
 )
 async def test_last_error_is_taken_from_the_log_without_secrets(log, error):
     assert await crashes.last_error(log, "kubelet") == error
+
+
+async def test_node_that_does_not_finish_booting_names_the_last_error_of_its_kubelet(node, monkeypatch):
+    await node.apply(document("KubeletConfig", extraArgs={"max-pods": "many"}))
+    with pytest.raises(NotReady):
+        await node.passes_gate()
+    booting = MachineStatus(Stage.BOOTING, False, (("services", "kubelet not running"),))
+    with monkeypatch.context() as patch:
+        patch.setattr(Client, "machine_status", AsyncMock(return_value=booting))
+        unmet = await node.unmet(BOOTED)
+    await revert(node)
+    assert unmet.seen.startswith("the machine stage is booting") and 'invalid argument "many"' in unmet.seen
+    assert "logs kubelet" in unmet.hint and not unmet.final
