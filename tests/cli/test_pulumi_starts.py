@@ -103,3 +103,5 @@ def test_drift_check_is_not_clean_if_the_refresh_has_missed_something(run, fake_
     result, out, _ = run("preview", "--stack", "lab", "--refresh", "--output", "markdown")
     assert result == code
     assert ("not everything could be checked" if unrefreshed else "no changes") in out
+    verdict = "no changes found in lab, but not everything could be checked" if unrefreshed else "no changes in lab"
+    assert run("preview", "--stack", "lab", "--refresh")[1].endswith(f"{verdict}\n")

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.merged import APPLIES_MANIFESTS
 from talos_stacks.cli.commands.preview.pulumi_preview import Step
@@ -65,6 +66,8 @@ def change_lines(preview: Preview) -> Iterator[str]:
     elif not preview.has_changes:
         names = format_nodes(preview.unfinished_nodes)
         yield f"work is unfinished on {names} in {preview.stack}" if names else f"no changes in {preview.stack}"
+    elif not replace(preview, is_incomplete=False).has_changes:
+        yield f"no changes found in {preview.stack}, but not everything could be checked"
 
 
 def headline(preview: Preview) -> Iterator[tuple[str, str]]:
