@@ -55,7 +55,10 @@ class RepeatedGates:
                     await soak.watch(node)
         except NotReady as error:
             failed = next((node for node in suspects if label(node) == error.node), None)
-            raise OperationError(f"{error}\n{_describe_ways_out(failed, records)}" if failed else str(error)) from None
+            if failed is None:
+                raise OperationError(str(error)) from None
+            can_hold = not failed.is_controlplane or len(self._control_planes) > 1
+            raise OperationError(f"{error}\n{_describe_ways_out(failed, records, can_hold=can_hold)}") from None
         except KubernetesError as error:
             raise OperationError(f"cannot repeat the health checks of an earlier change: {error}") from None
 
@@ -109,11 +112,10 @@ class RepeatedGates:
         return self._credentials
 
 
-def _describe_ways_out(node: Node, records: OpenRecords) -> str:
-    message = (
-        f"{node.name} {_NOT_PASSED}; fix the cause or revert that change, and run `talos-stacks up`. To go on without"
-        " the node, set `hold: true`"
-    )
+def _describe_ways_out(node: Node, records: OpenRecords, *, can_hold: bool) -> str:
+    message = f"{node.name} {_NOT_PASSED}; fix the cause or revert that change, and run `talos-stacks up`"
+    if can_hold:
+        message += ". To go on without the node, set `hold: true`"
     if node.name in records.names_with(Work.HEALTH_GATE):
         removal = describe_removal(records.nodes[node.name].name, UNVERIFIED)
         message += f"; if it had this problem before the change, run {removal}"

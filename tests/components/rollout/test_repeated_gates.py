@@ -122,6 +122,17 @@ async def test_repetition_fails_while_the_only_api_server_is_not_ready(stack):
         await repeat(stack)
 
 
+@pytest.mark.parametrize(("control_planes", "name", "can_hold"), [(1, "cp1", False), (1, "w1", True), (3, "cp1", True)])
+async def test_hold_is_no_way_out_for_the_only_control_plane(stack, control_planes, name, can_hold):
+    memory = stack.deploy(control_planes=control_planes)
+    targets = {name: Targets([stack.state.nodes[name].text])}
+    stack.state = replace(stack.state, begun=BegunUpdate(targets, is_unfinished=True))
+    crash_kubelet(memory, name)
+    with pytest.raises(OperationError, match=f"{name} has not passed its health gate") as failure:
+        await repeat(stack)
+    assert ("hold: true" in str(failure.value)) is can_hold
+
+
 async def test_repetition_fails_for_a_new_node_that_fell_silent(stack):
     stack.deploy()["w1"].power_off()
     stack.state = replace(stack.state, begun=BegunUpdate({"w1": Targets()}, is_unfinished=True))
