@@ -22,11 +22,6 @@ def report_unverified(report: Report, problem: str) -> None:
     send(ProgramReport(unverified=[problem]))
 
 
-def _is_join(targets: Targets) -> bool:
-    """A new node has empty targets, because nothing of its first config can be undone."""
-    return not (targets.configs or targets.is_leaving)
-
-
 class UpdateRecord:
     """The beginning and the end of one update. ``state`` has caught up, and ``configs`` are the desired ones."""
 
@@ -44,7 +39,7 @@ class UpdateRecord:
         open_nodes = state.ahead.nodes | state.ahead.unchecked | self._held | self._no_longer_leaving | self.leaving
         targets = dict(state.begun.only(open_nodes).targets)
         for name in self._changed_earlier - open_nodes:  # until an update finishes, however often this one fails
-            targets[name] = Targets() if _is_join(state.begun.targets[name]) else Targets([state.nodes[name].text])
+            targets[name] = Targets() if state.begun.targets[name].is_join else Targets([state.nodes[name].text])
         for name, config in self._configs.items():
             if name not in state.nodes:
                 targets.setdefault(name, Targets())
@@ -71,8 +66,7 @@ class UpdateRecord:
         check = OutcomeCheck(self._topology, credentials, wait_options)
         await check.wait_for_members(self._no_longer_leaving - self._held)
         changed = self._changed_earlier
-        joined = {name for name in changed if _is_join(self._state.begun.targets[name])}
-        known = NodesInState(changed, joined, self.leaving)
+        known = NodesInState(changed, changed & self._state.begun.joining, self.leaving)
         for problem in await check.run(self._state.ahead.unchecked, uncordon, known):
             report_unverified(wait_options.report, problem)
         late = (await catch_up(self._expected_of_unchecked_nodes(), self._topology, credentials)).ahead
@@ -93,7 +87,7 @@ class UpdateRecord:
             name
             for name, targets in begun.targets.items()
             if name in applied and name in self._configs
-            if _is_join(targets) or applied[name].text in targets.configs
+            if targets.is_join or applied[name].text in targets.configs
         }
 
     @property

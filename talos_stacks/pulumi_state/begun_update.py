@@ -26,6 +26,11 @@ class Targets:
     addresses: Sequence[str] = ()
     is_leaving: bool = False
 
+    @property
+    def is_join(self) -> bool:
+        """A new node has empty targets, because nothing of its first config can be undone."""
+        return not (self.configs or self.is_leaving)
+
     def adding(self, config: str, address: str = "") -> "Targets":
         """Return these targets and one more."""
         configs = [*(earlier for earlier in self.configs if earlier != config), config]
@@ -61,6 +66,11 @@ class BegunUpdate:
     def only(self, names: Collection[str]) -> "BegunUpdate":
         """Return the part that is about these nodes."""
         return replace(self, targets={name: targets for name, targets in self.targets.items() if name in names})
+
+    @property
+    def joining(self) -> set[str]:
+        """The nodes that an unfinished update set out to add."""
+        return {name for name, targets in self.targets.items() if self.is_unfinished and targets.is_join}
 
     @property
     def packed(self) -> str:

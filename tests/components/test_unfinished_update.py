@@ -162,6 +162,18 @@ async def test_preview_with_a_refresh_names_the_unfinished_work(program, is_prev
         assert program.nodes.calls == []
 
 
+@pytest.mark.parametrize(("is_unfinished", "has_node"), [(True, False), (True, True), (False, False)])
+async def test_preview_names_a_new_node_that_has_not_joined(program, is_unfinished, has_node, monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_REFRESH", "true")
+    program.is_preview = True
+    if not has_node:
+        del program.nodes.kubernetes.nodes[WORKER]
+    begun = BegunUpdate({WORKER: Targets()}, is_unfinished)
+    await preview_open_records(replace(STATE, kubeconfig=("urn", "server"), begun=begun), TOPOLOGY)
+    expected = [(WORKER, "unverified")] if is_unfinished and not has_node else []
+    assert [(record.node, record.kind) for record in reported().unfinished] == expected
+
+
 async def test_preview_that_cannot_read_the_records_is_incomplete(program, monkeypatch):
     monkeypatch.setenv("PULUMI_OPTION_REFRESH", "true")
     program.is_preview = True

@@ -3,7 +3,7 @@
 A record is an annotation that precedes some work on a node, and stays until that work was seen to be done.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -43,6 +43,8 @@ class Work(StrEnum):
 
 _STEPS = (Work.UPGRADE, Work.DRAIN, Work.HEALTH_GATE)
 _FIX_AND_UPDATE = "fix the cause or revert the change, and run `talos-stacks up`"
+_FAILED_JOIN = "the update that added it did not finish, and it has no Node"
+_FIX_OR_RETIRE = "fix the cause or set `retire: true`, and run `talos-stacks up`"
 
 
 @dataclass(frozen=True)
@@ -88,16 +90,27 @@ async def read_open_records(
 
 
 async def read_deployed_records(
-    topology: Topology, addresses: Mapping[str, str], credentials: Credentials
+    topology: Topology, addresses: Mapping[str, str], credentials: Credentials, joining: Collection[str] = ()
 ) -> list[OpenRecord] | Unknown:
-    """Return the records to report before an update. ``addresses`` has each deployed node, which may yet move."""
+    """Return the records to report before an update. ``addresses`` has each deployed node, which may yet move.
+
+    ``joining`` names the nodes that an unfinished update set out to add. One without a Node can have no annotation.
+    """
     deployed = {name: NodeRef(name, address) for name, address in addresses.items()}
     listed = (node.name for node in (*topology.retiring, *topology.nodes) if node.is_controlplane)
     control_planes: list[Addressable] = [deployed[name] for name in listed if name in deployed]
     if topology.migration:
         control_planes += topology.migration.control_planes
     records = await read_open_records(deployed.values(), control_planes or topology.members, credentials)
-    return records if isinstance(records, Unknown) else records.due_in(topology)
+    if isinstance(records, Unknown):
+        return records
+    absent = deployed.keys() - records.nodes.keys()
+    failed_joins = [
+        OpenRecord(node.name, Work.HEALTH_GATE, _FAILED_JOIN, _FIX_OR_RETIRE)
+        for node in topology.nodes
+        if node.name in joining and node.name in absent
+    ]
+    return replace(records, records=[*records.records, *failed_joins]).due_in(topology)
 
 
 async def nodes_by_address(
