@@ -112,7 +112,8 @@ def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator
     roles = {role.name for topology in topologies for role in topology.known_roles}
     zones = {name for topology in topologies for name in topology.zones}
     pending = [node for topology in topologies if topology.migration for node in topology.migration.later]
-    nodes = {node.name for topology in topologies for node in topology.nodes}.union(node.name for node in pending)
+    nodes = {node.name for topology in topologies for node in (*topology.nodes, *topology.retiring)}
+    nodes.update(node.name for node in pending)
     for folder, known in (("role", roles), ("zone", zones), ("node", nodes)):
         yield from _unknown_folders(root, folder, known, f"no stack has a {folder} called")
 

@@ -39,6 +39,13 @@ def test_folder_of_a_renamed_node_is_reported(project: Path) -> None:
     assert line.startswith("patches/node/cp-1: no stack has a node called cp-1; rename it to cp-01")
 
 
+def test_folder_of_a_retiring_node_is_not_orphaned(project: Path) -> None:
+    cluster = valid()
+    cluster["nodes"][-1]["retire"] = True
+    (project / "patches/node" / cluster["nodes"][-1]["name"]).mkdir()
+    assert list(find_orphaned_patches(load(cluster), project)) == []
+
+
 def test_nothing_is_reported_if_another_stack_is_unreadable(project: Path) -> None:
     (project / "patches/node/cp-01").rename(project / "patches/node/cp-1")
     for broken in ({}, {"name": "half"}, ["no cluster"]):
