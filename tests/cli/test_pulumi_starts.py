@@ -96,6 +96,12 @@ def test_report_of_a_program_that_has_run_for_the_refresh_is_ignored(run, fake_p
     assert value.text not in run("preview", "--stack", "lab")[1]
 
 
+def test_preview_after_a_first_update_that_failed_its_health_gate_has_changes(run, fake_pulumi):
+    answer(fake_pulumi, preview={"steps": [step("create", tokens.KUBECONFIG, "kubeconfig")]})
+    code, out, _ = run("preview", "--stack", "lab")
+    assert code == 2 and "or a destroy has not finished" in out and "no changes" not in out
+
+
 @pytest.mark.parametrize(("unrefreshed", "code"), [([], 0), (["the state of the manifests"], 2)])
 def test_drift_check_is_not_clean_if_the_refresh_has_missed_something(run, fake_pulumi, monkeypatch, unrefreshed, code):
     monkeypatch.setattr("talos_stacks.cli.commands.preview.changes._ask_nodes", lambda *given, **_: (given[2], {}))

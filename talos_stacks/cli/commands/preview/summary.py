@@ -16,6 +16,8 @@ from talos_stacks.pulumi_state.vm_migrations import VmMigration
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
 _MEMBERSHIP, _BOOTSTRAP_MANIFESTS = "Membership", "BootstrapManifests"
+_KUBECONFIG = "Kubeconfig"
+_FIRST_UPDATE = "the first update or a destroy has not finished; `up` waits for healthy nodes, and gets the kubeconfig"
 
 
 @dataclass(frozen=True)
@@ -75,6 +77,9 @@ class Preview:
         # A failed removal leaves only the Membership, and a node from an early release has none.
         leaving = {step.name for step in digest.steps if step.kind in (_APPLY, _MEMBERSHIP) and step.op == "delete"}
         renewed = {step.name for step in digest.steps if _renews_node(step)}
+        # The kubeconfig is the last step of the first update, and the only one that is left after a failed health gate.
+        last_steps = [step for step in digest.steps if step.kind == _KUBECONFIG and step.op == "create" and not applies]
+        other_steps = [step for step in digest.steps if step.package not in tokens.NODE_PACKAGES]
         return cls(
             stack,
             digest.errors,
@@ -92,10 +97,10 @@ class Preview:
             tuple(step.name for step in applies if step.op == "replace"),
             tuple(sorted(leaving)),
             manifests=any(step.kind in (_MANIFESTS, _SECRETS, _BOOTSTRAP_MANIFESTS) for step in digest.steps),
-            resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
+            resources=(*other_steps, *last_steps),
             changes_own_manifests=any(map(_changes_own_manifests, digest.steps)),
             resent=tuple(step.name for step in applies if step.op == "replace" and step.name not in renewed),
-            notes=digest.notes,
+            notes=(*digest.notes, _FIRST_UPDATE) if last_steps else digest.notes,
             report=digest.report,
             talos_access=tuple(
                 row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
