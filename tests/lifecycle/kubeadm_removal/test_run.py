@@ -195,7 +195,7 @@ async def test_last_kubeadm_control_plane_waits_for_kube_vip_on_talos(
     monkeypatch.setattr("talos_stacks.clients.kubernetes.pods.all_pods", all_pods)
     others = tuple(NodeRef(node.name, node.address) for node in machines(cluster) if node.name != "cp2")
     last, messages = replace(removal(cluster, "cp2"), control_planes=others), list[str]()
-    with stuck_on("CrashLoopBackOff"), pytest.raises(OperationError, match=r"kube-vip-cp1 fails.*vip_interface"):
+    with stuck_on("CrashLoopBackOff"), pytest.raises(OperationError, match=r"kube-vip-cp1 on cp1 fails.*vip_interface"):
         await remove_kubeadm_machine(last, credentials(cluster), messages.append)
     assert not any("power it off" in line for line in messages)
 
