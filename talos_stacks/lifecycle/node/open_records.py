@@ -67,12 +67,20 @@ class OpenRecords:
         """Return the nodes that have a record of any of these kinds."""
         return {record.node for record in self.records if record.kind in kinds}
 
-    def due_in(self, topology: Topology) -> list[OpenRecord]:
-        """Return the records to report. No update looks at those of a check that the stack file has turned off."""
+    def due_in(self, topology: Topology, joined: Collection[str] = ()) -> list[OpenRecord]:
+        """Return the records to report. No update looks at those of a check that the stack file has turned off.
+
+        ``joined`` names the nodes that got their first config in an unfinished update. They may have no Node yet.
+        """
+        failed_joins = [
+            OpenRecord(node.name, Work.HEALTH_GATE, _FAILED_JOIN, _FIX_OR_RETIRE)
+            for node in topology.nodes
+            if node.name in joined and node.name not in self.nodes
+        ]
         is_on = {Work.SOAK: bool(topology.soak_seconds), Work.WORKLOADS: topology.rollout.workload_check.enabled}
         held = {node.name for node in topology.held}
         due = []
-        for record in self.records:
+        for record in (*self.records, *failed_joins):
             if not is_on.get(Work(record.kind), True):
                 continue
             if record.node in held:
@@ -94,7 +102,7 @@ async def read_deployed_records(
 ) -> list[OpenRecord] | Unknown:
     """Return the records to report before an update. ``addresses`` has each deployed node, which may yet move.
 
-    ``joining`` names the nodes that an unfinished update set out to add. One without a Node can have no annotation.
+    ``joining`` names the nodes that an unfinished update set out to add.
     """
     deployed = {name: NodeRef(name, address) for name, address in addresses.items()}
     listed = (node.name for node in (*topology.retiring, *topology.nodes) if node.is_controlplane)
@@ -102,15 +110,7 @@ async def read_deployed_records(
     if topology.migration:
         control_planes += topology.migration.control_planes
     records = await read_open_records(deployed.values(), control_planes or topology.members, credentials)
-    if isinstance(records, Unknown):
-        return records
-    absent = deployed.keys() - records.nodes.keys()
-    failed_joins = [
-        OpenRecord(node.name, Work.HEALTH_GATE, _FAILED_JOIN, _FIX_OR_RETIRE)
-        for node in topology.nodes
-        if node.name in joining and node.name in absent
-    ]
-    return replace(records, records=[*records.records, *failed_joins]).due_in(topology)
+    return records if isinstance(records, Unknown) else records.due_in(topology, deployed.keys() & joining)
 
 
 async def nodes_by_address(

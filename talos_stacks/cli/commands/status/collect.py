@@ -28,6 +28,7 @@ from talos_stacks.machinery import ConfigError, Configuration, parse_configurati
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import BegunUpdate
 from talos_stacks.topology import Node, Topology
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
@@ -124,10 +125,17 @@ async def observe_cluster(
         return replace(observed, kubernetes_error=kubernetes)
     foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
     observed = replace(observed, unfinished_removals=tuple(filter(has_unfinished_removal, listed)))
-    records = OpenRecords.of((*topology.nodes, *topology.retiring), listed).due_in(topology)
+    records = OpenRecords.of((*topology.nodes, *topology.retiring), listed).due_in(topology, _find_joined(resources))
     observed = replace(observed, open_records=tuple(records))
     takeovers = await _query_takeovers(topology, reports, credentials, resources)
     return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
+
+
+def _find_joined(resources: StateIndex | None) -> set[str]:
+    """Return the nodes that got their first config in an update that did not finish."""
+    if resources is None:
+        return set()
+    return BegunUpdate.of(resources).joining.intersection(resources.recorded(tokens.CONFIGURATION_APPLY))
 
 
 async def _query_takeovers(
