@@ -345,3 +345,15 @@ kms-only:
 whole-disk:
   - fields: "machine: {disks: [{device: /dev/sda, partitions: [{mountpoint: /var/lib/a}]}]}"
     documents: ["kind: UserVolumeConfig, name: a, volumeType: disk, provisioning: {diskSelector: {match: 'disk.dev_path == \"/dev/sda\"'}}"]
+    differs: another check
+    instead: [error whole-disk]
+disk-name:
+  - fields: "machine: {disks: [{device: /dev/nvme1n1, partitions: [{mountpoint: /var/mnt/a}]}]}"
+    documents: ["kind: UserVolumeConfig, name: a, provisioning: {minSize: 1GiB, diskSelector: {match: 'disk.dev_path == \"/dev/nvme1n1\"'}}"]
+disk-twice:
+  - layer: all
+    fields: "machine: {disks: [{device: /dev/disk/by-id/wwn-0x1, partitions: [{mountpoint: /var/mnt/a}]}]}"
+    documents: ["kind: UserVolumeConfig, name: a, provisioning: {minSize: 1GiB, diskSelector: {match: 'disk.wwid == \"naa.1\"'}}"]
+unusable-address:
+  - fields: "machine: {network: {interfaces: [{interface: eth7, addresses: [10.50.0.255/24]}]}}"
+    documents: ["kind: LinkConfig, name: eth7, addresses: [{address: 10.50.0.255/24}]"]

@@ -36,6 +36,7 @@ TESTED_ELSEWHERE = {
     "firewall-node-ports",
     "floating-endpoint",
     *("disk-name", "disk-twice", "etcd-second-network", "grub-only-arguments", "unusable-address"),
+    *("cilium-dns", "cilium-pod-network", "cilium-ports", "cilium-services"),
     "unlike-peers",
     "second-cni",
     "longhorn-extensions",

@@ -36,7 +36,7 @@ NOT_COMPARED = {
         form-of-contract delete-misses document-and-field empty-search-domains interface-in-two-forms""",
     "has no setting in documents": """
         authentication-twice etcd-image etcd-members etcd-subnets file-outside-var kernel-arguments kubeadm-etcd
-        machine-certificate unapplied-etcd unwritten-file worker-etcd""",
+        etcd-second-network grub-only-arguments machine-certificate unapplied-etcd unwritten-file worker-etcd""",
     "has its setting in the same document from contract v1.12 on": """
         firewall-drops-answers firewall-node-ports host-name host-name-auto no-room too-large
         unapplied-disk-encryption unapplied-firewall unapplied-hostname unapplied-volumes volume-name
@@ -44,6 +44,8 @@ NOT_COMPARED = {
     "has its setting only in documents": "anonymous-access first-match",
     "reads no patch": """
         kubeadm-snapshot longhorn-extensions node-fault release-defect size talos-access-admin unlike-peers""",
+    "reads Cilium's settings, whose reader runs in both forms in its own test": """
+        cilium-dns cilium-pod-network cilium-ports cilium-services""",
     "compares with the state": " ".join(CHANGE_CHECKS),
     "repeats what Talos says about each form": "talos-warns talosctl-refuses",
     "reads the settings through unknown-argument": "unverified-argument",
