@@ -1,6 +1,7 @@
 """Pulumi records a change whose gate has failed. The same update then has no step for it, and must still fail."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -217,3 +218,30 @@ async def test_repetition_repeats_the_soak_of_the_last_node(stack):
         await repeat(stack, rollout={"soak": 30})
     await repeat(stack, rollout={"soak": 30})
     assert SOAK not in memory.kubernetes.annotations("w1")
+
+
+async def test_repetition_fails_while_the_config_has_not_taken_effect(stack):
+    memory = stack.deploy()
+    stack.start_update("machine: {nodeLabels: {example.net/pool: web}}")  # No kubelet in memory sets a label.
+    with pytest.raises(NotReady, match="take effect"):
+        await stack.apply_config("w1")
+    with pytest.raises(OperationError, match="take effect"):
+        await repeat(stack)
+    memory.workloads.label("w1", **{"example.net/pool": "web"})
+    await repeat(stack)
+    assert not is_unverified(memory)
+
+
+async def test_new_node_that_fails_its_gate_gets_a_record(stack):
+    memory = stack.deploy()
+    stack.forget("w1")
+    stack.start_update()
+    gates = stack.rollout.configuration_gates(None)
+    config = await stack.rollout.registry.configs["w1"].future()
+    args = SimpleNamespace(name="w1", new_inputs={"machineConfigurationInput": config})
+    await gates.before_create[-1](args)
+    crash_kubelet(memory)
+    memory.kubernetes.annotations("w1").pop(UNVERIFIED, None)  # A machine in maintenance mode has no Node to annotate.
+    with pytest.raises(NotReady):
+        await gates.after_create[-1](args)
+    assert is_unverified(memory)
