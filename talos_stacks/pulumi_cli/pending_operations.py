@@ -78,7 +78,7 @@ def clean_up(stack: PulumiStack, deployment: Mapping[str, Any], *, may_leave_orp
     logins = unstored_logins(stack) if has_orphans(deployment) else {}
     actions, failures = [], []
     for operation in deployment.get("pending_operations") or ():
-        # Each deletion reads the state anew. An update may have stored the resource since ``deployment`` was exported.
+        # Each deletion reads the state again. An update may have stored the resource since ``deployment`` was exported.
         state = StateIndex.of_deployment(with_inputs(stack.deployment(), logins)) if logins else None
         try:
             actions += clean_up_operation(stack, operation, state, may_leave_orphan=may_leave_orphans)
