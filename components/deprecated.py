@@ -14,8 +14,8 @@ from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.machineconfig import Patch, Schematic
 from talos_stacks.machinery import Bundle, KeyPair, parse_configuration
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.ports import TALOS_API_PORT
 
 from .bring_up import BringUp, BringUpArgs
 from .cluster import Cluster, _node_table

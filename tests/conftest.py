@@ -14,7 +14,7 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
-from talos_stacks import masking
+from talos_stacks.utilities import masking
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
 from tests.without_lab import without_lab

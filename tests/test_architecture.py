@@ -241,9 +241,9 @@ OTHER_PROGRAMS = {
     "project/git_ignore.py": "Git",
     "project/install_packages.py": "pip or uv",
     "pulumi_cli/language_host.py": "the Pulumi program",
-    "pulumi_cli/port_keeper.py": "the port keeper",
+    "pulumi_cli/ports/port_keeper.py": "the port keeper",
     "pulumi_cli/signals.py": "the witness",
-    "pulumi_cli/text_encoding.py": "this command again",
+    "pulumi_cli/console/text_encoding.py": "this command again",
     "pulumi_cli/tools/build.py": "Go",
 }
 

@@ -10,7 +10,6 @@ import pytest
 import sushy
 from celpy.evaluation import CELEvalError, Evaluator
 
-from talos_stacks.cel import Expression, ExpressionError
 from talos_stacks.cli.commands.import_.common import import_machines
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.rendered import run_renderer
@@ -22,11 +21,12 @@ from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.change_text import format_change
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.masking import MASK, add_secrets
 from talos_stacks.migration.talos import Machine
-from talos_stacks.pulumi_cli import port_keeper
-from talos_stacks.pulumi_cli.port_forwards import PortForwardError, Purpose, print_notice
+from talos_stacks.pulumi_cli.ports import port_keeper
+from talos_stacks.pulumi_cli.ports.port_forwards import PortForwardError, Purpose, print_notice
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.utilities.cel import Expression, ExpressionError
+from talos_stacks.utilities.masking import MASK, add_secrets
 from tests.e2e.support.small import small_cluster
 from tests.migration.talos.clusters import ExampleCluster, configurations
 

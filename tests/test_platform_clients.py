@@ -18,15 +18,15 @@ from talos_stacks.platform_clients import (
     openstack_login,
     platform_client,
 )
-from talos_stacks.pulumi_cli import port_access
 from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.port_forwards import Purpose
+from talos_stacks.pulumi_cli.ports import port_access
+from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import load
 from talos_stacks.topology.platform_trust import TRUST_PLATFORM
 from tests.e2e.support.small import small_cluster
-from tests.pulumi_cli.keeper_thread import keep_ports_in_thread
+from tests.pulumi_cli.ports.keeper_thread import keep_ports_in_thread
 
 OLD, NEW = "https://old.example.net", "https://new.example.net"
 

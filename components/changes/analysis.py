@@ -4,14 +4,16 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
+from talos_stacks.clients.talos.manifests import declared, dropped_objects, named_objects
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.machineconfig.checks import CHECKS
+from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers, is_waived
+from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
 
 from . import (
     added_links,
     address_changes,
-    bootstrap_only,
     cluster_settings,
     cni,
     contract,
@@ -33,11 +35,19 @@ from . import (
     untested_versions,
     version_changes,
     volume_selectors,
-    waivers,
 )
 from .change import StackChange
 
 T = TypeVar("T")
+_BOOTSTRAP_ONLY = ("manifests", "bootstrapOnly")
+_WAIVABLE = (
+    token_issuer.check_tokens_stay_valid,
+    cni.check_cni_change,
+    cni.check_ports_in_use,
+    etcd_upgrade.check_version_steps,
+    etcd_upgrade.check_applied_arguments,
+    version_changes.waivable_version_changes,
+)
 
 
 @dataclass(frozen=True)
@@ -55,6 +65,53 @@ class ChangeRule(Generic[T]):
         return state.is_bootstrapped or self.before_bootstrap or (self.guards_memberships and bool(state.memberships))
 
 
+def check_handover(change: StackChange) -> Iterator[Finding]:
+    """Reject a handover after which an object would be pruned, or a held control plane would create it again."""
+    released = change.plan.bootstrap_objects
+    if not released:
+        return
+    objects = [item for items in released.values() for item in items]
+    kept_secrets = {secret_key(item) for item in objects if item.get("kind") == "Secret"}
+    control_planes = [(declared(old.text).manifests, node) for old, node in change.control_planes]
+    origins, written = change.state.secret_origins, secret_objects(change.plan.secret_manifests, {})
+    leaving = released.keys() & set(origins.values()).union(*(manifests for manifests, _ in control_planes))
+    sources = [
+        source
+        for source in change.topology.manifests.bootstrap_only
+        if any(_comes_from(manifest, [source]) for manifest in leaving)
+    ]
+    reduced = {
+        origin
+        for key, origin in origins.items()
+        if _comes_from(origin, sources) and key not in written and key not in kept_secrets
+    }
+    for manifests, node in control_planes if sources else ():
+        remaining = declared(change.render_text(node)).manifests
+        deployed = {
+            name: text for name, text in manifests.items() if name not in remaining and _comes_from(name, sources)
+        }
+        reduced |= {name for name, text in deployed.items() if dropped_objects(named_objects(text), objects)}
+        if deployed and node.hold:
+            message = f"cannot take {join_names(deployed)} out of the machine config of {node.name}, which is held"
+            yield Finding.at(_BOOTSTRAP_ONLY, NOTHING, message, f"make this change once {node.name} is no longer held")
+    if reduced:
+        message = f"hands over {join_names(sorted(reduced))} without some deployed objects, which would be deleted"
+        hint = "undo the change of the chart or folder, and make it after this update"
+        yield Finding.at(_BOOTSTRAP_ONLY, NOTHING, message, hint)
+
+
+def _comes_from(manifest: str, sources: Iterable[str]) -> bool:
+    """Return whether a manifest comes from one of these charts or folders, whose name it starts with."""
+    return any(f"{manifest}-".startswith(f"{source}-") for source in sources)
+
+
+def check_leftover_waivers(change: StackChange) -> Iterator[Finding]:
+    """Warn about a waiver for a change that this update does not make, because it would hide a later one."""
+    if any(waiver.check in CHANGE_CHECKS for waiver in change.topology.waivers):
+        findings = (finding for rule in _WAIVABLE for finding in rule(change))
+        yield from check_waivers(change.topology, findings, CHECKS, completed=CHANGE_CHECKS)
+
+
 ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(rotation.check_counters, before_bootstrap=True),
     ChangeRule(migration.check_section_removed, before_bootstrap=True),
@@ -64,7 +121,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(migration.check_vip_handover, before_bootstrap=True),
     ChangeRule(held_nodes.check_deployed),
     ChangeRule(held_nodes.check_lockout),
-    ChangeRule(bootstrap_only.check_handover),
+    ChangeRule(check_handover),
     ChangeRule(node_changes.check_missing_nodes, guards_memberships=True),
     ChangeRule(node_changes.check_retiring_nodes),
     ChangeRule(node_changes.check_roles, guards_memberships=True),
@@ -116,7 +173,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(token_issuer.check_new_issuer),
     ChangeRule(etcd_upgrade.check_patch_release),
     ChangeRule(untested_versions.check_rollback),
-    ChangeRule(waivers.check_leftover_waivers),
+    ChangeRule(check_leftover_waivers),
     ChangeRule(secrets_encryption.check_leftover_acceptance),
     ChangeRule(secrets_encryption.check_removed_providers),
     ChangeRule(create_only.check_architecture),

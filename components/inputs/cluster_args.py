@@ -11,7 +11,7 @@ import pulumi
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 from ..runtime.plain_hints import address_messages
 from ..runtime.sdk_patches import require_pulumi_version

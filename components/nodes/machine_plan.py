@@ -7,7 +7,7 @@ from dataclasses import replace
 import pulumi
 
 from talos_stacks.program_report import ProgramReport, is_report_requested, send
-from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Topology
 
@@ -75,8 +75,8 @@ class MachinePlan:
         new_disks = [Disk(_name_of(disk), size=disk.desired_size) for disk in disks]
         unit = "GB" if any(disk.unit == 10**9 for disk in disks) else "GiB"
         return MachineChange(
-            Machine(settings=old_settings, disks=old_disks, size_unit=unit),
-            Machine(settings=new_settings, disks=new_disks, size_unit=unit),
+            ReportedVm(settings=old_settings, disks=old_disks, size_unit=unit),
+            ReportedVm(settings=new_settings, disks=new_disks, size_unit=unit),
             is_replaced=name in self._replaced,
         )
 

@@ -34,8 +34,8 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
-from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.once import Once
 
 from .apply import apply_config
 from .bootstrap import bootstrap_once

@@ -40,7 +40,7 @@ from .firewall_access import admission, rules_source
 from .gates import Gates
 from .registry import NodeRegistry
 
-Step = Callable[[], Awaitable[None]]
+MoveAction = Callable[[], Awaitable[None]]
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class MachineControl:
 
     is_running: Callable[[str], Awaitable[bool | None]]
     """Returns whether the platform reports a node's machine as running, or None if that is unknown."""
-    update: Callable[[Node, Step], Awaitable[None]]
+    update: Callable[[Node, MoveAction], Awaitable[None]]
     """Updates a node's machine. If that powers it off, the step runs first."""
     gaining_disks: Collection[str] = ()
     """The nodes whose machines get a new or a larger disk in that update."""

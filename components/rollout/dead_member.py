@@ -15,7 +15,7 @@ from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import WaitOptions, assume, find_failing, retry_unknown
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.spec import Task
+from talos_stacks.lifecycle.node.spec import NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
 
@@ -37,7 +37,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
     from talos_stacks.lifecycle.node_removal.run import dead_after
 
-    task = Task(**task_fields(topology, node, topology.controlplanes))
+    task = NodeTask(**task_fields(topology, node, topology.controlplanes))
     silence = dead_after(topology.rollout.timeout)
     if node.is_controlplane:
         silence = max(silence, renewal_timeout(""))  # long enough to see a kubelet with default settings renew
@@ -87,7 +87,7 @@ async def _remove_member(node: Node, member: "EtcdMembership", reason: str) -> N
         pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
 
 
-async def _delete_node(task: Task, machine_node: "MachineNode") -> bool:
+async def _delete_node(task: NodeTask, machine_node: "MachineNode") -> bool:
     """Delete the Node, unless its kubelet still reports or it has a last replica. Return whether the Node is gone."""
     from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
 

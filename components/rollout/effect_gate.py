@@ -15,8 +15,8 @@ from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.machineconfig.address_move import is_same_except_for_rules
 from talos_stacks.machinery import ConfigError, parse_configuration
-from talos_stacks.once import Once
 from talos_stacks.topology import Node
+from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext
 

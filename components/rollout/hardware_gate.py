@@ -13,8 +13,8 @@ from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.health.polling import label, poll_until
 from talos_stacks.health.try_mode import settled_configs
-from talos_stacks.once import Once
 from talos_stacks.topology import Node
+from talos_stacks.utilities.once import Once
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart

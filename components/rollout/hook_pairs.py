@@ -13,7 +13,7 @@ from talos_stacks.health.polling import report_heartbeats
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
-from talos_stacks.lifecycle.rollout.steps import Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.topology import Node
 
 from ..runtime.progress_log import log_info
@@ -101,7 +101,7 @@ class HookPairs(RolloutPart):
                 self.time_limit.leave(operation.node, failed=True)
         return False  # Do not retry.
 
-    async def share_drain(self, operation: NodeOperation, steps: Sequence[Step]) -> None:
+    async def share_drain(self, operation: NodeOperation, steps: Sequence[RolloutStep]) -> None:
         """Add steps to an operation, with the config that the node boots in them."""
         operation.shared = {step.kind: step for step in steps}
         if StepKind.CONFIG in operation.shared:

@@ -20,7 +20,9 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.deadline import Deadline
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
+from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -31,12 +33,39 @@ from .gates import Gates
 from .hook_pairs import HookPairs
 from .machine_change import MachineHooks, PowerBehavior
 from .planner import Planner
-from .preparation import Preparation
+from .preparation import NodeHooks, Preparation
 from .registry import NodeRegistry
 from .server_gate import ServerGate
 from .time_limit import TimeLimit
-from .upgrade_hooks import UpgradeHooks
 from .workload_gate import WorkloadGate
+
+
+class UpgradeHooks(NodeHooks):
+    """Prepares each node for its Release. The upgrade runs the quorum check itself, right before the reboot."""
+
+    async def before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
+        """Begin the upgrade, unless the node has taken it in the drain of a machine change."""
+        node = self._topology.node(args.name)
+        if self._pairs.has_taken_early(node, StepKind.UPGRADE):
+            return
+        if await self._preparation.etcd_exists() is False or await self._wait_for_response(node):
+            return  # A new cluster, or a node in maintenance mode, has nothing to upgrade.
+        await self._preparation.wait_for_removals(node)
+        operation = NodeOperation(node, StepKind.UPGRADE, self._upgrade)
+        operation.interrupted = await self._preparation.start_upgrades()
+        plan = await self._pairs.planner.plan()
+        if later_steps := plan.sharing_drain(node.name, StepKind.UPGRADE):
+            await self._pairs.share_drain(operation, [RolloutStep(StepKind.UPGRADE), *later_steps])
+        operation.has_restarted = not operation.shared
+        operation.change = await self._pairs.describe(operation, lambda name: [self._registry.releases.get(name)])
+        await self._pairs.begin(operation)
+
+    async def _upgrade(self, operation: NodeOperation) -> None:
+        if operation.shared:
+            await self._pairs.shared_drain.run(operation)
+        else:
+            await self._pairs.shared_drain.pull_settings.apply(operation.node)
+            await self._pairs.shared_drain.prepare_upgrade(operation.node)
 
 
 class Rollout:

@@ -15,8 +15,8 @@ from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machine_identity import MANUAL, accepted_nodes
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.migration.talos.drift import RunningNode, config_differences, image_differences
-from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.once import Once
 
 from .hooks import Rollout
 

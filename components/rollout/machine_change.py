@@ -15,11 +15,11 @@ from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import Step, StepKind
-from talos_stacks.once import Once
+from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node
+from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
@@ -203,7 +203,7 @@ class MachineHooks(NodeHooks):
     def _accepts_outage(self) -> bool:
         return is_outage_accepted(self._control_planes, accept_loss=self._topology.rollout.accept_quorum_loss)
 
-    async def _steps_after_power_off(self, node: Node) -> Sequence[Step]:
+    async def _steps_after_power_off(self, node: Node) -> Sequence[RolloutStep]:
         """Return the steps that share the drain of a machine change, unless that could hold up a repair."""
         planner = self._pairs.planner
         steps = (await planner.plan_with_power_off(node)).sharing_drain(node.name, StepKind.MACHINE)

@@ -13,9 +13,9 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import poll_until, warn
 from talos_stacks.lifecycle.kubeadm_removal.vip_holder import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.once import Once
-from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import KubeadmNode, Node
+from talos_stacks.utilities.once import Once
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd

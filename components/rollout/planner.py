@@ -13,9 +13,9 @@ from talos_stacks.lifecycle.rollout.difference import NodeState
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
-from talos_stacks.once import Once
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.once import Once
 
 from .registry import NodeRegistry
 

@@ -6,8 +6,8 @@ from functools import partial
 
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.steps import StepKind
-from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext, RolloutPart
 from .dead_member import remove_dead_member

@@ -14,10 +14,10 @@ from talos_stacks.health.polling import label
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.servers.spec import describe_boot
-from talos_stacks.once import Once
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.utilities.once import Once
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart

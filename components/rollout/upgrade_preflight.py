@@ -11,8 +11,8 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.once import Once
 from talos_stacks.topology import Node
+from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.node.spec import NodeRef, Task
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Node
@@ -72,6 +72,6 @@ class WorkloadGate(RolloutPart):
     async def _machine_node(self, node: Node) -> AsyncIterator["MachineNode"]:
         from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 
-        task = Task(**task_fields(self._topology, node, self._control_planes))
+        task = NodeTask(**task_fields(self._topology, node, self._control_planes))
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
             yield MachineNode(task, client_pool, self._wait_options)

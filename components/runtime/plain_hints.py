@@ -9,8 +9,8 @@ from pulumi.runtime import config, settings
 from pulumi.runtime._callbacks import _CallbackServicer
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
-from talos_stacks.masking import add_secrets, mask
-from talos_stacks.pulumi_cli.plain_hints import address_plain_hints
+from talos_stacks.pulumi_cli.console.plain_hints import address_plain_hints
+from talos_stacks.utilities.masking import add_secrets, mask
 
 
 def address_messages() -> None:

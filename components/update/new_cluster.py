@@ -16,8 +16,8 @@ from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.node.routes import talos_servers
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.authority import is_issued_by
-from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 from talos_stacks.validation import find_conflicts
 
 from ..inputs.plan import validation_error

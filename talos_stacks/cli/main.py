@@ -15,12 +15,12 @@ from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, print_verbatim
 from talos_stacks.findings import nearest
-from talos_stacks.masking import masked_streams
+from talos_stacks.pulumi_cli.console.help_page import HelpParser, format_row, format_text
+from talos_stacks.pulumi_cli.console.hints import address_command, hints_for
+from talos_stacks.pulumi_cli.console.wrapping import wrap
 from talos_stacks.pulumi_cli.flags import flag_names
-from talos_stacks.pulumi_cli.help_page import HelpParser, format_row, format_text
-from talos_stacks.pulumi_cli.hints import address_command, hints_for
 from talos_stacks.pulumi_cli.organization import use_organization
-from talos_stacks.pulumi_cli.wrapping import wrap
+from talos_stacks.utilities.masking import masked_streams
 
 _SYNONYMS = {
     **dict.fromkeys(("apply", "deploy", "upgrade"), "up"),

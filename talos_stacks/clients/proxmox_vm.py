@@ -72,7 +72,7 @@ def drives_in(config: Mapping[str, Any]) -> dict[str, Drive]:
 
 
 @dataclass(frozen=True)
-class Task:
+class VmTask:
     """A task that is running for a VM."""
 
     upid: str
@@ -94,7 +94,7 @@ class ObservedVm:
     ha_state: str | None = None
     """The state of its HA resource, such as ``started``, ``stopped`` or ``error``. None if HA does not manage it."""
     snapshots: Sequence[str] = ()
-    tasks: Sequence[Task] = ()
+    tasks: Sequence[VmTask] = ()
 
     @property
     def next_config(self) -> dict[str, Any]:
@@ -188,5 +188,5 @@ async def observe_vm(client: "Client", host: str, vm_id: int) -> ObservedVm:
         # The state is null until the HA manager has seen a new resource (get_service_status in PVE/HA/Config.pm).
         ha_state=(ha.get("state") or "started") if ha.get("managed") else None,
         snapshots=[snapshot["name"] for snapshot in snapshots if snapshot["name"] != "current"],
-        tasks=[Task(task["upid"], task["type"]) for task in active if task["type"] not in _CONSOLE_TASKS],
+        tasks=[VmTask(task["upid"], task["type"]) for task in active if task["type"] not in _CONSOLE_TASKS],
     )

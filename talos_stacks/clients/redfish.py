@@ -21,7 +21,7 @@ from sushy.connector import Connector
 
 from talos_stacks.clients import redfish_vendors as vendors
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
-from talos_stacks.masking import MASK, masked_line
+from talos_stacks.utilities.masking import MASK, masked_line
 
 _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
@@ -48,7 +48,7 @@ class LoginError(RedfishError):
 
 
 @dataclass(frozen=True)
-class Server:
+class RedfishSystem:
     """A system as its BMC reports it. A value that the BMC omits is an empty string."""
 
     model: str
@@ -78,14 +78,14 @@ class Redfish:
         self._ca, self._fingerprint = ca, fingerprint
         self._root: Any = None
 
-    def read(self) -> Server:
+    def read(self) -> RedfishSystem:
         """Return the identity, the power state and the boot override."""
         with self._system() as system:
             if system.power_state is None:
                 raise RedfishError(f"{self._origin} reports no power state", "check the BMC, or restart it")
             boot = system.boot
             is_overridden = boot is not None and boot.enabled is not sushy.BootSourceOverrideEnabled.DISABLED
-            return Server(
+            return RedfishSystem(
                 " ".join(filter(None, (system.manufacturer, system.model))),
                 system.uuid or "",
                 tuple(serial.strip() for serial in (system.serial_number, system.sku) if serial and serial.strip()),

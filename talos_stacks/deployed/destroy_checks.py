@@ -18,12 +18,12 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.program_report.machine_text import describe_deleted_disks
 from talos_stacks.project.release import describe_newer_state
-from talos_stacks.pulumi_cli.credential_copies import renewed_certificates
-from talos_stacks.pulumi_cli.credential_hints import MANUAL, REPLACE_HINT
-from talos_stacks.pulumi_cli.platform_access import find_access_problem
+from talos_stacks.pulumi_cli.erasure.vm_values import observed_machine, stored_machine
 from talos_stacks.pulumi_cli.preview import run_program
+from talos_stacks.pulumi_cli.provider_credentials.credential_copies import renewed_certificates
+from talos_stacks.pulumi_cli.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
+from talos_stacks.pulumi_cli.provider_credentials.platform_access import find_access_problem
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_cli.vm_values import observed_machine, stored_machine
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
 from talos_stacks.pulumi_state.release import stored_releases

@@ -18,9 +18,9 @@ from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machineconfig.samples import placeholder_config
 from talos_stacks.machineconfig.value_changes import ValueChange, node_effects, value_changes
 from talos_stacks.machinery import Bundle
-from talos_stacks.masking import known_secrets, mask
 from talos_stacks.program_report.differences import ChangedValue, Differences
 from talos_stacks.topology import Node
+from talos_stacks.utilities.masking import known_secrets, mask
 
 
 @dataclass(frozen=True)

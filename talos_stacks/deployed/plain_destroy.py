@@ -18,11 +18,11 @@ from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machine_identity import Roster
-from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.pulumi_cli.engine import Engine
-from talos_stacks.pulumi_cli.gateway import PortForwardError
 from talos_stacks.pulumi_cli.invocation import is_enabled, is_partial_update
-from talos_stacks.pulumi_cli.port_keeper import PortKeeper
+from talos_stacks.pulumi_cli.ports import port_forwards
+from talos_stacks.pulumi_cli.ports.gateway import PortForwardError
+from talos_stacks.pulumi_cli.ports.port_keeper import PortKeeper
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, parse_json
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import marked_vms

@@ -10,8 +10,8 @@ from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.masking import is_secret_name
 from talos_stacks.topology import Node
+from talos_stacks.utilities.masking import is_secret_name
 
 _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)hostname\b")
 

@@ -16,7 +16,7 @@ from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder, with_markers
 from talos_stacks.topology import Topology
 from talos_stacks.topology.manifests import SECRET_REFERENCE
-from talos_stacks.trees import map_strings
+from talos_stacks.utilities.trees import map_strings
 
 UPDATE_COMMAND = "talos-stacks manifests update"
 # Existing files are recognized by this exact line, so it must not change.

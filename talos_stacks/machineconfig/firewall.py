@@ -12,7 +12,7 @@ from typing import Any
 
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import Document
-from talos_stacks.sharing import once_per_object
+from talos_stacks.utilities.sharing import once_per_object
 
 DEFAULT_ACTION_KIND = "NetworkDefaultActionConfig"
 RULE_KIND = "NetworkRuleConfig"

@@ -28,8 +28,8 @@ from talos_stacks.machinery.fields import (
 )
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
 from talos_stacks.machinery.values import get
-from talos_stacks.masking import is_secret_name
-from talos_stacks.trees import children, walk
+from talos_stacks.utilities.masking import is_secret_name
+from talos_stacks.utilities.trees import children, walk
 
 MAIN = "v1alpha1"
 """The title of the main document, which has no kind."""

@@ -25,7 +25,7 @@ from talos_stacks.machinery.fields import ANY
 from talos_stacks.machinery.scalars import KINDS
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
-from talos_stacks.masking import contains_secret
+from talos_stacks.utilities.masking import contains_secret
 
 MACHINE_SECRET_PATHS: dict[tuple[str, ...], str] = {
     ("machine", "token"): "trustdinfo.token",

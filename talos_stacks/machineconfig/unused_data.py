@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from talos_stacks import limits
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.topology import Topology
+from talos_stacks.utilities import limits
 
 _READS_ANY_KEY = re.compile(
     r"\b(?:for|set|with)\b[^%]*\.data\b(?!\s*[.\[])|\.data\s*\||\.data\[\s*[^'\"\s]|\.data\.(?:items|keys|values)\b"

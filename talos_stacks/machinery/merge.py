@@ -16,7 +16,7 @@ from talos_stacks.machinery.strictness import can_merge
 from talos_stacks.machinery.structure import Field, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.urls import Url, parse_go_url
 from talos_stacks.machinery.values import deep_copy
-from talos_stacks.sharing import once_per_object
+from talos_stacks.utilities.sharing import once_per_object
 
 
 def merge(kind: Struct, left: dict[str, Any], right: dict[str, Any], release: Release, path: str = "") -> None:

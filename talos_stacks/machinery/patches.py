@@ -24,7 +24,7 @@ from talos_stacks.machinery.structure import Release, Struct, is_named
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import Node, compose, value_of
 from talos_stacks.releases.talos_features import merges_sequentially
-from talos_stacks.sharing import once_per_object
+from talos_stacks.utilities.sharing import once_per_object
 
 
 @dataclass(frozen=True)

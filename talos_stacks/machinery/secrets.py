@@ -16,7 +16,7 @@ from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.masking import add_secrets
+from talos_stacks.utilities.masking import add_secrets
 
 
 @dataclass(frozen=True)

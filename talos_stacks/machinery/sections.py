@@ -19,7 +19,7 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import compose
-from talos_stacks.sharing import once_per_object
+from talos_stacks.utilities.sharing import once_per_object
 
 _DOCUMENT_START = re.compile(r"^---\n", re.MULTILINE)
 _SECTION_PARENT = re.compile(r"^(?=(?:machine|cluster):\n)", re.MULTILINE)

@@ -5,13 +5,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from talos_stacks import limits
 from talos_stacks.findings import Finding
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml, secrets_finding
 from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm import pki
 from talos_stacks.topology import Topology
+from talos_stacks.utilities import limits
 
 MACHINE_SECRETS_KEY = "machineSecrets"
 """The stack secret that holds a whole secrets.yaml. `secrets.importFrom` can name it in place of a file."""

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import join_names
-from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 
 
 def describe_change(change: MachineChange) -> list[str]:
@@ -31,7 +31,7 @@ def describe_change(change: MachineChange) -> list[str]:
     return lines
 
 
-def describe_deleted_disks(machine: Machine) -> str:
+def describe_deleted_disks(machine: ReportedVm) -> str:
     """Name the disks that are deleted with a Proxmox VE VM, as the object of a sentence."""
     names = [f"{_noun(disk)}{_details(disk, machine, with_slot=True)}" for disk in machine.deleted_disks]
     listed = join_names(names) or "no disk"
@@ -40,7 +40,7 @@ def describe_deleted_disks(machine: Machine) -> str:
     return listed
 
 
-def _describe_values(old: Machine, new: Machine) -> Iterator[str]:
+def _describe_values(old: ReportedVm, new: ReportedVm) -> Iterator[str]:
     if new.vm_id:
         cores = f"{_arrow(old.cores, new.cores)} {'core' if old.cores == new.cores == 1 else 'cores'}"
         memory = f"{_arrow(old.memory, new.memory)} MiB of memory"
@@ -80,7 +80,7 @@ def _is_unused(disk: Disk) -> bool:
     return disk.slot.startswith("unused")
 
 
-def _details(disk: Disk, machine: Machine, *, with_slot: bool = False) -> str:
+def _details(disk: Disk, machine: ReportedVm, *, with_slot: bool = False) -> str:
     """Return what is known of a disk, in parentheses. A volume ID starts with its datastore."""
     slot = disk.slot if with_slot else ""
     size = f"{disk.size} {machine.size_unit}" if disk.size else ""

@@ -25,7 +25,7 @@ class Disk:
 
 
 @dataclass(frozen=True)
-class Machine:
+class ReportedVm:
     """A VM at one moment. Only Proxmox VE has an ID, a host, cores and memory."""
 
     vm_id: int = 0
@@ -52,8 +52,8 @@ class Machine:
 class MachineChange:
     """A VM before and after an update. For a held node, ``new`` is what it would get without the hold."""
 
-    old: Machine | None = None
-    new: Machine | None = None
+    old: ReportedVm | None = None
+    new: ReportedVm | None = None
     is_replaced: bool = False
     is_given_up: bool = False
     """The old VM is on an offline host, so it is only dropped from the state."""

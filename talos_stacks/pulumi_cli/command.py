@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.pulumi_cli import recover
+from talos_stacks.pulumi_cli.console.wrapping import write_message
 from talos_stacks.pulumi_cli.flags import (
     RUN_PROGRAM,
     SELECTING_FLAGS,
@@ -23,11 +23,11 @@ from talos_stacks.pulumi_cli.flags import (
 )
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
+from talos_stacks.pulumi_cli.recovery import recover
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import is_preview, logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
-from talos_stacks.pulumi_cli.wrapping import write_message
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
@@ -79,7 +79,7 @@ def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Cal
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
             _prepare_change(PulumiStack.selected_by(executable, arguments), arguments)
         if arguments and arguments[0] in ("plan", "apply"):
-            from talos_stacks.pulumi_cli import plans  # slow to import
+            from talos_stacks.pulumi_cli.saved_plans import plans  # slow to import
 
             command = plans.pulumi_command(executable, arguments, wait_for_nodes)
             arguments, on_success = command.arguments, command.on_success
@@ -99,7 +99,7 @@ def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Cal
         write_message(elsewhere or reason, sys.stderr)
         return 1
     if needs_nodes or (arguments and _needs_open_ports(arguments)):
-        from talos_stacks.pulumi_cli import port_access  # imports the topology models, too slow for a preview
+        from talos_stacks.pulumi_cli.ports import port_access  # imports the topology models, too slow for a preview
 
         code = port_access.run_with_open_ports(launch)
     else:
@@ -111,7 +111,10 @@ def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Cal
 
 def _with_current_credentials(stack: PulumiStack, arguments: Sequence[str]) -> Sequence[str]:
     """Make a command that takes its providers from the state use the config's credentials. No preview writes."""
-    from talos_stacks.pulumi_cli.credentials import find_outdated, store_credentials  # slow to import
+    from talos_stacks.pulumi_cli.provider_credentials.credentials import (  # slow to import
+        find_outdated,
+        store_credentials,
+    )
 
     flags = flag_names(arguments)
     if is_preview(arguments):
@@ -138,7 +141,7 @@ def _prepare_change(stack: PulumiStack, arguments: Sequence[str]) -> None:
     plans = [*values_in_variables(["--plan"], os.environ), *flag_values(arguments, "--plan")]
     # `talos-stacks up` sets the variable. It has checked the plan, and may have repaired the state since then.
     if plans and arguments[0] in ("up", "update") and CONFIRMED_ERASURES not in os.environ:
-        from talos_stacks.pulumi_cli.plan_origin import require_fresh  # slow to import
+        from talos_stacks.pulumi_cli.saved_plans.plan_origin import require_fresh  # slow to import
 
         folder = working_folder(arguments)
         require_fresh(replace(stack, folder=project_folder(folder)), folder / plans[-1])

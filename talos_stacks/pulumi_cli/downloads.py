@@ -7,12 +7,12 @@ from functools import cache
 from pathlib import Path
 
 from talos_stacks.project import LOCK_FILE, is_simulated
+from talos_stacks.pulumi_cli.console.wrapping import write_message
 from talos_stacks.pulumi_cli.flags import flag_names, parse_arguments
 from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.start_guards import starts_plugins
 from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, Plugin, install_plugins, pinned_checksums
-from talos_stacks.pulumi_cli.wrapping import write_message
 
 NO_ACQUISITION = "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION"
 

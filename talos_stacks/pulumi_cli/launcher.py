@@ -6,8 +6,8 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks import terminal_clock
 from talos_stacks.pulumi_cli.signals import STOP_SIGNALS, forwarding, shell_code
+from talos_stacks.utilities import terminal_clock
 
 Result = subprocess.CompletedProcess[str]
 NO_UPDATE_CHECK: Mapping[str, str] = {"PULUMI_SKIP_UPDATE_CHECK": "true"}

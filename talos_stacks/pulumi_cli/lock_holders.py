@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from talos_stacks.pulumi_cli.hints import address_command
+from talos_stacks.pulumi_cli.console.hints import address_command
 from talos_stacks.pulumi_cli.processes import (
     ProcessStart,
     command_line,

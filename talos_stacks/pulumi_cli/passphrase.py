@@ -6,8 +6,8 @@ import sys
 import threading
 from pathlib import Path
 
-from talos_stacks import terminal_clock
 from talos_stacks.pulumi_cli.stack import stack_setting
+from talos_stacks.utilities import terminal_clock
 
 PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
 

@@ -10,9 +10,9 @@ from typing import Any
 from talos_stacks.findings import join_names
 from talos_stacks.program_report import ProgramReport, ReportError, report_file
 from talos_stacks.progress import EventKind
-from talos_stacks.pulumi_cli.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.flags import selects_resources
 from talos_stacks.pulumi_cli.offline_hosts import NO_ROUTE, next_steps
+from talos_stacks.pulumi_cli.provider_credentials.credential_hints import credential_hints
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json
 from talos_stacks.pulumi_cli.stack_errors import DUPLICATE_ENTRY, explain_error
 from talos_stacks.pulumi_state import StateResource, tokens, urn_name, urn_type
@@ -30,7 +30,7 @@ _MACHINES = frozenset((token.partition(":")[0], token.rpartition(":")[2]) for to
 
 
 @dataclass(frozen=True)
-class Step:
+class PreviewStep:
     """A planned operation on one resource. Pulumi masks the secrets in it."""
 
     op: str
@@ -65,7 +65,7 @@ class Step:
 class PulumiPreview:
     """The steps of a preview that change something, and its diagnostics without their severity prefix."""
 
-    steps: tuple[Step, ...]
+    steps: tuple[PreviewStep, ...]
     warnings: tuple[str, ...]
     errors: tuple[str, ...]
     notes: tuple[str, ...] = ()
@@ -200,10 +200,10 @@ def _message(diagnostic: Mapping[str, str]) -> str:
     return f"{urn_type(urn).rpartition(':')[2]} {urn_name(urn)}: {message}"
 
 
-def _parse_step(step: Mapping[str, Any]) -> Step:
+def _parse_step(step: Mapping[str, Any]) -> PreviewStep:
     type_token = urn_type(step["urn"])
     old, new = (step.get(side) or {} for side in ("oldState", "newState"))
-    return Step(
+    return PreviewStep(
         op=step["op"],
         package=type_token.partition(":")[0],
         kind=type_token.rpartition(":")[2],

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.internal_variables import RELAYS_MESSAGES
-from talos_stacks.masking import add_credentials, add_secrets
 from talos_stacks.project import PROJECT
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.downloads import prepare_downloads
@@ -28,6 +27,7 @@ from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.provider_environment import conflicts_with_state, has_provider_variable
 from talos_stacks.pulumi_state.release import stored_releases
 from talos_stacks.pulumi_state.secrets import decrypted_secrets
+from talos_stacks.utilities.masking import add_credentials, add_secrets
 
 WITHOUT_CHECKPOINTS: Mapping[str, str] = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """The environment for a preview, in which Pulumi otherwise serializes and discards the whole state after each change.

@@ -13,7 +13,7 @@ from talos_stacks.pulumi_cli.stack_errors import DUPLICATE_ENTRY
 from talos_stacks.pulumi_state import StateIndex, urn_name
 
 if TYPE_CHECKING:
-    from talos_stacks.pulumi_cli.credentials import OutdatedCredentials
+    from talos_stacks.pulumi_cli.provider_credentials.credentials import OutdatedCredentials
 
 _REFRESH = "--refresh"
 
@@ -38,7 +38,10 @@ def preview_update(
             return preview
         announce("==> a VM has migrated outside Pulumi, so this update refreshes the state")
         options = [*options, _REFRESH]
-    from talos_stacks.pulumi_cli.credentials import find_outdated, store_credentials  # slow to import
+    from talos_stacks.pulumi_cli.provider_credentials.credentials import (  # slow to import
+        find_outdated,
+        store_credentials,
+    )
 
     if may_write:
         actions = store_credentials(stack)

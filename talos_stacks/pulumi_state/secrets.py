@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.trees import children
+from talos_stacks.utilities.trees import children
 
 SIGNATURE_KEY = "4dabf18193072939515e22adb298388d"
 """The key that marks a special value. In this project's state, that is always a secret."""

@@ -16,11 +16,11 @@ from urllib.parse import urlsplit
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.inventory import Record, read_inventory
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.simulator import bare_metal
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
-from talos_stacks.trees import walk
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.utilities.trees import walk
 
 FACTORY = "https://factory.talos.dev"
 ETCD_PORTS = (2379, 2380)

@@ -9,7 +9,7 @@ from pydantic import AfterValidator, Field
 from talos_stacks.findings import Path
 from talos_stacks.topology.model import Data, Model, reject
 from talos_stacks.topology.types import Flag, Name, Text, distinct, matching, text, typed
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 _VERSION = r"v?[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?"
 _DIGEST = r"sha256:[0-9a-f]{64}"

@@ -29,11 +29,27 @@ class Misplaced:
     def finding(self) -> Finding:
         """The error, with the fix."""
         parent = self.path[:-1]
-        if all(home == CONFIG or parent[: len(home)] == home for home in self.homes):
+        if all(home == CONFIG or _is_inside(parent, home) for home in self.homes):
             fix = "indent it less"
+        elif all(_is_inside(home, parent) for home in self.homes):
+            fix = "indent it there"
         else:
-            fix = "indent it there" if all(home[: len(parent)] == parent for home in self.homes) else "move it there"
+            fix = "move it there"
         return wrong_depth(self.path, self.homes, fix)
+
+    def causes_error_at(self, path: Path) -> bool:
+        """Return whether an error at this path only follows from the misplaced key."""
+        # A key without a value was indented without its own keys, which now stand beside it.
+        affected = self.path[:-1] if self.value is None else self.path
+        if _is_inside(path, affected) or path in self.homes:
+            return True
+        # A key that is indented too little takes the keys that follow it out of their section too.
+        missing_keys = (self.path[-1], *mapping(self.value))
+        return path[:-1] in self.homes and path[-1] in missing_keys
+
+
+def _is_inside(path: Path, section: Path) -> bool:
+    return path[: len(section)] == section
 
 
 def wrong_depth(path: Path, homes: Sequence[Path], fix: str) -> Finding:
@@ -62,7 +78,10 @@ class _Level:
 
     def could_have(self, key: str, value: object) -> bool:
         """Return whether the section lacks this key. A name in camel case is evidence enough, whatever its value."""
-        return self.lacks(key) and (not key.islower() or value is None or self.tree.keys[key].resembles(value))
+        if not self.lacks(key):
+            return False
+        is_camel_case = not key.islower()
+        return is_camel_case or value is None or self.tree.keys[key].resembles(value)
 
     def children(self) -> Iterator["_Level"]:
         return (_Level((*self.path, key), tree, item) for key, tree, item in self.tree.children(self.value))
@@ -75,35 +94,32 @@ def find_misplaced(raw: object, tree: KeyTree) -> list[Misplaced]:
 
 def with_misplaced(misplaced: Sequence[Misplaced], errors: Iterable[Finding]) -> tuple[Finding, ...]:
     """Return the errors for misplaced keys, and those of ``errors`` that do not follow from one."""
-
-    def follows(path: Path, key: Misplaced) -> bool:
-        # A key that is indented too little takes the keys that follow it out of their section too.
-        absent = (key.path[-1], *mapping(key.value))
-        inside = key.path[:-1] if key.value is None else key.path
-        return path[: len(inside)] == inside or any(
-            path == home or (path[:-1] == home and path[-1] in absent) for home in key.homes
-        )
-
-    others = (error for error in errors if not any(follows(error.location.path, key) for key in misplaced))
+    others = [error for error in errors if not any(key.causes_error_at(error.location.path) for key in misplaced)]
     return (*(key.finding for key in misplaced), *others)
 
 
 def _search(levels: list[_Level]) -> Iterator[Misplaced]:
     """Search the last of ``levels``, which lead to it from the root."""
-    here, found = levels[-1], set[Path]()
+    here = levels[-1]
+    found: set[Path] = set()
     for key, value in mapping(here.value).items():
-        if isinstance(key, str) and key not in here.tree.keys and (homes := _homes(levels, key, value)):
+        if not isinstance(key, str) or key in here.tree.keys:
+            continue
+        if homes := _homes(levels, key, value):
             found.add((*here.path, key))
             is_data = here.path[-1:] == ("data",) and here.tree.is_free_form and homes != [CONFIG]
             yield Misplaced((*here.path, key), tuple(homes), value, is_data)
             if value is None:  # it was indented without its keys, which now follow it
                 return
-    for child in () if here.tree.is_free_form else here.children():
+    if here.tree.is_free_form:
+        return
+    for child in here.children():
         if child.path not in found and isinstance(child.value, dict | list):
             yield from _search([*levels, child])
 
 
 def _homes(levels: list[_Level], key: str, value: object) -> list[Path]:
+    """Return the sections in which a key of the last level may belong. There are none if it seems to be in place."""
     here = levels[-1].tree
     if key.startswith(f"{PROJECT}:"):
         return [CONFIG]
@@ -124,16 +140,16 @@ def _above(levels: list[_Level], key: str, value: object) -> list[Path]:
 
 def _below(level: _Level, key: str, value: object) -> list[Path]:
     """Return the sections in the file that are one level deeper and could have a key. List entries are no level."""
-    sections = [
-        section
-        for child in level.children()
-        for section in (child.children() if isinstance(child.value, list) else (child,))
-        if section.could_have(key, value)
-    ]
-    return [section.path for section in [section for section in sections if section.value is None] or sections]
+    sections: list[_Level] = []
+    for child in level.children():
+        sections += child.children() if isinstance(child.value, list) else [child]
+    candidates = [section for section in sections if section.could_have(key, value)]
+    empty = [section for section in candidates if section.value is None]  # the key has probably slipped out of it
+    return [section.path for section in empty or candidates]
 
 
 def _homes_of_unknown_key(levels: list[_Level], key: str, value: object) -> list[Path]:
+    """Return the homes of a key that a section with fixed keys does not have. Nearer sections come first."""
     here = levels[-1]
     if current_name(key, here.tree.keys) or here.tree.ignores_unknown_keys:
         return []
@@ -141,30 +157,42 @@ def _homes_of_unknown_key(levels: list[_Level], key: str, value: object) -> list
         return []
     if homes := [*_above(levels, key, value), *_below(here, key, value)]:
         return homes
-    if node_key_for(key, here.tree.keys, here.value):
-        return []
-    if key_hint(key, here.tree.keys) or nearest(key, here.tree.keys.keys() - here.value.keys(), cutoff=0.8):
+    if _is_misnamed(here, key):
         return []
     # The key may be a name that belongs in a mapping such as `zones`, or in an otherwise empty `data`.
-    named = [level for level in (*levels[-2:-1], *here.children()) if level.tree.has_names]
-    if homes := [level.path for level in named if _takes_entry(level, key, value)]:
+    parent_and_children = (*levels[-2:-1], *here.children())
+    if homes := [level.path for level in parent_and_children if _takes_entry(level, key, value)]:
         return homes
-    if any(key in level.tree.keys for level in levels[:-1]):
-        return [level.path for level in levels[:-1] if key in level.tree.keys][-1:]
+    if enclosing := [level.path for level in levels[:-1] if key in level.tree.keys]:
+        return enclosing[-1:]
     anywhere = [path for path, tree in levels[0].tree.sections_with(key) if tree.resembles(value)]
     if not key.islower():  # for example workersAtOnce, which a role only overrides
-        anywhere = [path for path in anywhere if len(path) == 1] or anywhere
+        top_sections: list[Path] = [path for path in anywhere if len(path) == 1]
+        anywhere = top_sections or anywhere
     return anywhere if len(anywhere) == 1 and not nearest(key, here.tree.keys) else []
 
 
+def _is_misnamed(level: _Level, key: str) -> bool:
+    """Return whether the key is probably a wrong name for one of the section's own keys."""
+    if node_key_for(key, level.tree.keys, level.value) or key_hint(key, level.tree.keys):
+        return True
+    unused_keys = level.tree.keys.keys() - level.value.keys()
+    return bool(nearest(key, unused_keys, cutoff=0.8))
+
+
 def _takes_entry(level: _Level, key: str, value: object) -> bool:
+    """Return whether the level is a mapping of names that could have this name and value."""
+    if not level.tree.has_names:
+        return False
     if level.tree.is_free_form:
         return level.value is None
-    if level.tree.entry and (keys := level.tree.entry.keys):
-        # An entry that is indented too little has the entries that followed it among its keys.
-        own = {name for name, item in mapping(value).items() if name in keys or not level.tree.entry.resembles(item)}
-        return 2 * len(keys.keys() & own) > len(own)
-    return level.tree.accepts({key: value})
+    entry = level.tree.entry
+    if not (entry and entry.keys):
+        return level.tree.accepts({key: value})
+    # An entry that is indented too little has the entries that followed it among its keys.
+    own_keys = {name for name, item in mapping(value).items() if name in entry.keys or not entry.resembles(item)}
+    known_keys = own_keys & entry.keys.keys()
+    return len(known_keys) > len(own_keys) / 2
 
 
 def _homes_of_name(levels: list[_Level], entry: KeyTree, key: str, value: object) -> list[Path]:
@@ -175,21 +203,28 @@ def _homes_of_name(levels: list[_Level], entry: KeyTree, key: str, value: object
         return []
     if here.tree.accepts({key: value}):  # for example the label `machineType: controlplane`
         return [] if entry.keys or key.islower() else _homes_of_free_key(levels, key, value)
-    is_entry_with_errors = (
-        key.islower() and mapping(value) and all(nearest(str(name), entry.keys, 0.8) for name in mapping(value))
-    )
-    return [] if is_entry_with_errors else homes
+    own_keys = mapping(value)
+    resembles_entry = own_keys and all(nearest(str(name), entry.keys, cutoff=0.8) for name in own_keys)
+    return [] if key.islower() and resembles_entry else homes
 
 
 def _homes_of_free_key(levels: list[_Level], key: str, value: object) -> list[Path]:
     """Return the home of a key that is valid where it is, but is also a valid setting that its section lacks."""
+    if value in (None, {}, []):
+        return []
+    here = levels[-1]
     for level in reversed(levels[:-1]):
-        if level.lacks(key) and value not in (None, {}, []):
-            tree = level.tree.keys[key]
-            if levels[-1].path[-1] != "data" and levels[-1].tree.is_free_form:  # Helm values may have any name
-                return [level.path] if level is levels[-2] and tree.is_required else []
-            is_default = tree.definition is not None and tree.definition.default == value
-            is_near = level is levels[-2] or isinstance(value, dict | list)
-            if is_near and not is_default and (tree.resembles(value) if tree.is_required else tree.accepts(value)):
-                return [level.path]
+        if not level.lacks(key):
+            continue
+        setting = level.tree.keys[key]
+        is_parent = level is levels[-2]
+        if here.path[-1] != "data" and here.tree.is_free_form:  # Helm values may have any name
+            return [level.path] if is_parent and setting.is_required else []
+        is_default = setting.definition is not None and setting.definition.default == value
+        is_near = is_parent or isinstance(value, dict | list)
+        if is_default or not is_near:
+            continue
+        fits = setting.resembles(value) if setting.is_required else setting.accepts(value)
+        if fits:
+            return [level.path]
     return []

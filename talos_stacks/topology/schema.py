@@ -21,7 +21,7 @@ from talos_stacks.topology.partial_schema import EXTENDS_SCHEMA, PARTIAL_CLUSTER
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.role import ROLES
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 CLUSTER_KEY, FOUNDATION_KEY = "talos-stacks:cluster", "talos-stacks:foundation"
 _NODE_ROLE = {"nodes": {"items": {"properties": {"role": {"enum": list(ROLES)}}}}}

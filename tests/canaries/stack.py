@@ -19,7 +19,6 @@ from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.inputs import project_folder
 from talos_stacks.components.state.previous import StateReader
 
-from talos_stacks import masking
 from talos_stacks.cli.commands import diff, preview
 from talos_stacks.cli.commands.preview import changes
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
@@ -33,6 +32,7 @@ from talos_stacks.pulumi_cli.preview import _parse_step
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex, is_secret
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode
+from talos_stacks.utilities import masking
 from tests.checkout import ROOT
 from tests.components.mocked import RecordingMonitor, run_program, standard_program
 from tests.components.platforms.engine import _call_hook

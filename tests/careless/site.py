@@ -84,7 +84,7 @@ class Site:
             lifecycle.add_guests(self.lab.run, stacks[0], guests, print)
         for spare in self._spares:
             self.stack_path(spare.name).unlink()
-        provider = [*_PYTHON, "-m", "talos_stacks.lifecycle.provider"]
+        provider = [*_PYTHON, "-m", "talos_stacks.lifecycle_provider"]
         write_script(self.lab.run.bin / "pulumi-resource-talos-lifecycle", provider)
         with ThreadPoolExecutor() as pool:
             list(pool.map(self._deploy_cluster, self._clusters))

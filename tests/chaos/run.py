@@ -33,8 +33,8 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
+from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.impact import effects_of_texts

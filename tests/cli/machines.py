@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
-from talos_stacks.simulator.machine.machine import Machine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.cli.states import deployed_state
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import joined
@@ -37,7 +37,7 @@ async def is_healthy(lab: Lab, name: str) -> bool:
     return bool(session and session.etcd and session.etcd.healthy)
 
 
-def add_data_disk(machine: Machine) -> None:
+def add_data_disk(machine: SimulatedMachine) -> None:
     """Give a machine /dev/sdb as its only data disk."""
     machine.hardware = replace(machine.hardware, disks=(machine.hardware.disks[0], Disk("/dev/sdb")))
 

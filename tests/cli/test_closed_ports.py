@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.snapshots.restore import prove_quorum_loss
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.topology import load
 from tests.cli.states import deployed_state
-from tests.pulumi_cli.gateways import ALL_PORTS, WORKER, Cloud
+from tests.pulumi_cli.ports.gateways import ALL_PORTS, WORKER, Cloud
 
 pytestmark = pytest.mark.slow
 

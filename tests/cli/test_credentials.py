@@ -20,17 +20,12 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients import scaleway
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.program_report import report_file
-from talos_stacks.pulumi_cli import (
-    command,
-    credentials,
-    openstack_orphans,
-    platform_access,
-    port_access,
-    recover,
-    update_preview,
-)
-from talos_stacks.pulumi_cli.credential_hints import credential_hints
-from talos_stacks.pulumi_cli.preview import PulumiPreview, Step
+from talos_stacks.pulumi_cli import command, update_preview
+from talos_stacks.pulumi_cli.ports import port_access
+from talos_stacks.pulumi_cli.preview import PreviewStep, PulumiPreview
+from talos_stacks.pulumi_cli.provider_credentials import credentials, platform_access
+from talos_stacks.pulumi_cli.provider_credentials.credential_hints import credential_hints
+from talos_stacks.pulumi_cli.recovery import openstack_orphans, recover
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, reveal, tokens
 from talos_stacks.simulator.cloud import proxmox
@@ -178,7 +173,7 @@ def test_preview_refreshes_with_the_programs_provider_and_has_the_steps_of_the_l
     assert update_preview.preview_update(STACK, ["--refresh"], {}).options == ["--refresh"]
     scene.replace()
     urn = StateIndex(scene.resources).only("pulumi:providers:proxmoxve").urn
-    steps = tuple(Step("update", "", "", "", ("apiToken",), {}, {}, urn=item) for item in (urn, "another"))
+    steps = tuple(PreviewStep("update", "", "", "", ("apiToken",), {}, {}, urn=item) for item in (urn, "another"))
     monkeypatch.setattr(update_preview, "run_preview", lambda _, flags, __: PulumiPreview(steps, (), (), options=flags))
     preview = update_preview.preview_update(STACK, ["--refresh"], {})
     assert (preview.options, preview.steps, scene.imports) == (["--refresh", "--run-program"], steps[1:], [])

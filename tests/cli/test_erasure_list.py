@@ -14,9 +14,9 @@ from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.program_report.machines import Disk, Machine, MachineChange
-from talos_stacks.pulumi_cli.erasures import Erasure
-from talos_stacks.pulumi_cli.plans import pulumi_command
+from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
+from talos_stacks.pulumi_cli.erasure.erasures import Erasure
+from talos_stacks.pulumi_cli.saved_plans.plans import pulumi_command
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_state import tokens
 from tests.cli.many_stacks.support import write_stacks
@@ -30,7 +30,7 @@ CHANGES = tuple(ValueChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTH
 SUPERSEDED = step("delete", tokens.OPENSTACK_SERVER, "w-3", "s3", "w-3")["oldState"] | {"delete": True}
 SUPERSEDED_ROW = "w-3: the VM with the ID s3 is deleted, with its system disk"
 DELETION = step("delete", tokens.PROXMOX_VM, "w-1", "121", "w-1")
-VM = Machine(121, "pve", disks=[Disk("data", "scsi1", 500)])
+VM = ReportedVm(121, "pve", disks=[Disk("data", "scsi1", 500)])
 WITH_ANOTHER_DISK = replace(VM, other_disks=[Disk("", "scsi2", volume="lvm:vm-121-9")])
 
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.up import existing_cluster, preparation
+from talos_stacks.cli.commands.up import preparation
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
@@ -61,7 +61,7 @@ def project(tmp_path, monkeypatch):
     monkeypatch.setattr(PulumiStack, "deployment", Mock(side_effect=PulumiError("error: no stack named 'new' found")))
     monkeypatch.setattr(backend, "resources", project.resources)
     monkeypatch.setattr(backend, "create_stack", project.created.append)
-    monkeypatch.setattr(existing_cluster, "demands_certificate", project.demands_certificate)
+    monkeypatch.setattr(preparation, "demands_certificate", project.demands_certificate)
     return project
 
 

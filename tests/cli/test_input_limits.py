@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks import limits
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.inventory import read_inventory
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology.node_ranges import expand_nodes
+from talos_stacks.utilities import limits
 from tests.checkout import ROOT
 from tests.cli.support import Run
 

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.kubeadm import finish
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.cli.main import main
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
@@ -89,7 +89,7 @@ def test_token_is_replaced_only_without_other_pending_changes(
 ) -> None:
     old, new = leftovers.token("ownown", leftovers.OLD), leftovers.token("newnew", leftovers.NEW)
     cluster.store.put(f"{TOKENS}/bootstrap-token-ownown", "", **old)
-    steps, rotated = [Step("update", "talos", "ConfigurationApply", "lab-worker-01", (), {}, {})], list[str]()
+    steps, rotated = [PreviewStep("update", "talos", "ConfigurationApply", "lab-worker-01", (), {}, {})], list[str]()
 
     def rotate(_: argparse.Namespace, kind: str) -> None:
         rotated.append(kind)

@@ -19,13 +19,13 @@ from talos_stacks.program_report.model import FoundWork
 from talos_stacks.pulumi_cli import lock_holders
 from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
-from talos_stacks.pulumi_cli.port_forwards import Purpose
+from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.memory_pulumi import MemoryPulumi
 from tests.cli.updates import fake_updates, step
-from tests.pulumi_cli.gateways import ALL_PORTS, Cloud
+from tests.pulumi_cli.ports.gateways import ALL_PORTS, Cloud
 from tests.pulumi_state.replacement import entry
 
 pytestmark = pytest.mark.slow

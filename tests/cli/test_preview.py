@@ -11,7 +11,7 @@ import yaml
 
 from talos_stacks.cli.commands.preview import changes, json_format, markdown
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview, run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.cli.commands.preview.text import lines, sections
@@ -25,14 +25,13 @@ from talos_stacks.deployed.state import DeployedState, InstalledTalos
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
-from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
+from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
@@ -58,12 +57,12 @@ DIAGNOSTICS = json.loads(Path(__file__).with_name("preview_diagnostics.json").re
 """By platform, the diagnostics of a first preview in the lab, as Pulumi prints them in text and with `--json`. The
 program also logged a note, and printed a line to each stream."""
 EDITED = ("defaultRuntimeSeccompProfileEnabled: true", "defaultRuntimeSeccompProfileEnabled: false")
-UPGRADE = NodeStep(StepKind.UPGRADE, drains=True, reboots=True)
+UPGRADE = RolloutStep(StepKind.UPGRADE, drains=True, reboots=True)
 NO_STEPS = PulumiPreview((), (), ())
 OSD = Disk("osd", "scsi1", 500, "lvm", volume="lvm:vm-121-disk-1")
 GROWN = MachineChange(
-    Machine(121, "pve", 2, 4096, disks=[Disk(SYSTEM_DISK, "scsi0", 64, "lvm"), OSD]),
-    Machine(121, "pve", 2, 8192, disks=[Disk(SYSTEM_DISK, "scsi0", 640, "ssd")]),
+    ReportedVm(121, "pve", 2, 4096, disks=[Disk(SYSTEM_DISK, "scsi0", 64, "lvm"), OSD]),
+    ReportedVm(121, "pve", 2, 8192, disks=[Disk(SYSTEM_DISK, "scsi0", 640, "ssd")]),
 )
 GROWN_ROWS = [
     "VM 121 on pve: 2 cores, 4096 -> 8192 MiB of memory",
@@ -116,7 +115,7 @@ def test_preview_asks_for_takeovers_if_the_update_applies_own_manifests(nodes, m
     stack = read("lab", nodes.checkout)
     inputs = Manifests((NodeRef("cp1", "127.0.10.11"),), own, 60).properties()
     state = replace(nodes.state(stack), manifests_resource=StateResource.of({"inputs": inputs}))
-    step = Step("update", "talos-lifecycle", "Manifests", "manifests", ("settings",), {}, {})
+    step = PreviewStep("update", "talos-lifecycle", "Manifests", "manifests", ("settings",), {}, {})
     summary = build_preview(stack, replace(NO_STEPS, steps=(step,) if syncs else ()), state)
     assert list(summary.notes) == (query.return_value if asks else [])
 
@@ -276,14 +275,14 @@ def test_node_whose_machine_a_replacement_has_removed_is_not_reported_as_unreach
 )
 def test_changed_talos_access_is_listed_by_group(op: str, groups: dict[str, list[str]], rows: list[str]) -> None:
     old, new = {"groups": {"os:reader": ["a"]}}, {"groups": groups}
-    step = Step(op, "talos-lifecycle", "TalosAccess", "talos-access", (), old, new)
+    step = PreviewStep(op, "talos-lifecycle", "TalosAccess", "talos-access", (), old, new)
     summary = Preview.of("lab", PulumiPreview((step,), (), ()))
     assert summary.has_changes and json_format.to_json(summary)["talosAccess"] == rows
     assert rows[0] in "\n".join(lines(summary))
 
 
 def test_every_format_shows_the_values_of_a_vm_that_has_a_step():
-    step = Step("update", "proxmoxve", "VmLegacy", "w1", ("disks",), {}, {})
+    step = PreviewStep("update", "proxmoxve", "VmLegacy", "w1", ("disks",), {}, {})
     report = ProgramReport(machines={"w1": GROWN, "not-targeted": GROWN})
     summary = Preview.of("lab", PulumiPreview((step,), (), (), report=report))
     assert list(lines(summary))[1:] == ["   update VM w1 (disks)", *(f"     {row}" for row in GROWN_ROWS)]
@@ -296,7 +295,7 @@ def test_every_format_shows_the_values_of_a_vm_that_has_a_step():
 
 @pytest.mark.parametrize("given_up", [{}, {"w1": "pve2"}])
 def test_json_tells_a_vm_that_is_given_up_from_one_that_is_deleted(given_up):
-    step = Step("delete", "proxmoxve", "VmLegacy", "w1", (), {}, {})
+    step = PreviewStep("delete", "proxmoxve", "VmLegacy", "w1", (), {}, {})
     report = ProgramReport(outage=HostOutage(given_up=given_up), machines={"w1": MachineChange(GROWN.old)})
     (vm,) = json_format.to_json(Preview.of("lab", PulumiPreview((step,), (), (), report=report)))["vms"]
     assert vm["givenUp"] is bool(given_up)
@@ -317,7 +316,7 @@ def test_json_has_the_pinned_keys() -> None:
     versions = (VersionChange("v1", "v2"),)
     changes = (ValueChange("machine.env.A", "+ machine.env.A: a", Impact.NOTHING, ""),)
     migrated = {"nodeName": "b", "migrate": True}
-    resources = (Step("update", "proxmoxve", "VmLegacy", "cp1", (), {"nodeName": "a"}, migrated),)
+    resources = (PreviewStep("update", "proxmoxve", "VmLegacy", "cp1", (), {"nodeName": "a"}, migrated),)
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
     machines = {"cp1": GROWN, "w1": MachineChange(GROWN.old, GROWN.new, is_replaced=True)}
     report = ProgramReport(migrations={"cp1": VmMigration("a", "b", is_live=True)}, machines=machines)
@@ -330,7 +329,7 @@ def test_json_has_the_pinned_keys() -> None:
 def test_each_change_lists_its_batches_unless_an_upgrade_makes_it() -> None:
     workers = ("b1", "a1", "b2", "b3")
     changes = (ValueChange("machine.sysctls.a", "sysctl", Impact.LIVE, "", ("a1", "b3")),)
-    steps = dict.fromkeys(workers, (UPGRADE,)) | dict.fromkeys(("a1", "b3"), (UPGRADE, NodeStep(StepKind.CONFIG)))
+    steps = dict.fromkeys(workers, (UPGRADE,)) | dict.fromkeys(("a1", "b3"), (UPGRADE, RolloutStep(StepKind.CONFIG)))
     plan = RolloutPlan(steps, RolloutOrder.of(zoned_topology(workers, workersAtOnce=2, soak=60)))
     summary = Preview("lab", talos=(VersionChange("v1", "v2", workers),), changed=changes, rollout=plan)
     text = list(lines(summary))
@@ -406,7 +405,7 @@ def test_removed_document_has_its_effect(fake_nodes):
 
 def test_memberships_decide_which_nodes_leave_and_are_erased():
     def step(op, name, kind="Membership", **values):
-        return Step(op, "talos-lifecycle", kind, name, (), values, values)
+        return PreviewStep(op, "talos-lifecycle", kind, name, (), values, values)
 
     steps = (
         step("delete", "half-retired"),
@@ -428,8 +427,8 @@ def test_first_update_of_a_migration_erases_the_kubeadm_nodes_that_it_replaces(c
     file = checkout / "Pulumi.lab.yaml"
     file.write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": valid("kubeadm")}}))
     steps = (
-        Step("create", "talos", "ConfigurationApply", "cp-2", (), {}, {}),
-        Step("create", "talos-lifecycle", "Departure", "master-2", (), {}, {}),
+        PreviewStep("create", "talos", "ConfigurationApply", "cp-2", (), {}, {}),
+        PreviewStep("create", "talos-lifecycle", "Departure", "master-2", (), {}, {}),
     )
     stack = read("lab", checkout)
     plan = changes.summarize(stack, PulumiPreview(steps, (), ()), state=StackState(stack, StateIndex())).rollout
@@ -441,17 +440,17 @@ def test_kubeadm_machine_is_drained_and_erased_although_its_successor_has_its_na
     cluster["kubeadm"]["nodes"][-1]["name"] = cluster["nodes"][-1]["replaces"] = "worker-1"
     (checkout / "Pulumi.lab.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": cluster}}))
     steps = (
-        Step("create", "talos-lifecycle", "Departure", "worker-1", (), {}, {}),
-        Step("create", "talos", "ConfigurationApply", "worker-1", (), {}, {}),
+        PreviewStep("create", "talos-lifecycle", "Departure", "worker-1", (), {}, {}),
+        PreviewStep("create", "talos", "ConfigurationApply", "worker-1", (), {}, {}),
     )
     stack = read("lab", checkout)
     plan = changes.summarize(stack, PulumiPreview(steps, (), ()), state=StackState(stack, StateIndex())).rollout
     assert plan.drained == plan.erased == plan.nodes_with(StepKind.JOIN) == ("worker-1",)
 
 
-def upgrade_of(name: str) -> Step:
+def upgrade_of(name: str) -> PreviewStep:
     old, new = ({"version": version, "schematic": ""} for version in (NEXT_TALOS_PATCH, TALOS))
-    return Step("update", "talos-lifecycle", "Release", name, (), old, new)
+    return PreviewStep("update", "talos-lifecycle", "Release", name, (), old, new)
 
 
 @pytest.mark.parametrize(
@@ -466,7 +465,7 @@ def test_partial_update_shows_only_its_targets_each_with_its_own_drain(nodes, ta
     (nodes.checkout / "patches/all/70-own.yaml").write_text(ENVIRONMENT)
     stack = read("lab", nodes.checkout)
     state = replace(nodes.state(stack), releases=dict.fromkeys(nodes.texts, InstalledTalos(NEXT_TALOS_PATCH, "")))
-    steps = (upgrade_of(WORKERS[0]), Step("update", "talos", "ConfigurationApply", WORKERS[0], (), {}, {}))
+    steps = (upgrade_of(WORKERS[0]), PreviewStep("update", "talos", "ConfigurationApply", WORKERS[0], (), {}, {}))
     digest = PulumiPreview(tuple(step for step in steps if step.kind in targets), (), (), is_partial=True)
     summary = build_preview(stack, digest, state)
     assert next(lines(summary)) == headline and list(summary.rollout.steps) == [WORKERS[0]]
@@ -499,7 +498,7 @@ def test_vm_is_drained_only_for_a_change_that_powers_it_off(nodes, monkeypatch):
     old = {"cpu": {"cores": 2}, "disks": [{"size": 20}]}
     changes = {WORKERS[0]: {"cpu": {"cores": 4}}, WORKERS[1]: {"disks": [{"size": 40}]}}
     steps = tuple(
-        Step("update", "proxmoxve", "VmLegacy", name, (), old, old | new, old) for name, new in changes.items()
+        PreviewStep("update", "proxmoxve", "VmLegacy", name, (), old, old | new, old) for name, new in changes.items()
     )
     stack = read("lab", nodes.checkout)
     summary = build_preview(stack, PulumiPreview(steps, (), ()), nodes.state(stack))
@@ -521,8 +520,8 @@ def test_version_change_fits_in_eight_lines_and_states_everything_once(nodes):
     file = nodes.checkout / "Pulumi.lab.yaml"
     file.write_text(file.read_text().replace(TALOS, NEXT_TALOS_PATCH))
     old, new = ({"version": version, "schematic": "a" * 64} for version in (TALOS, NEXT_TALOS_PATCH))
-    steps = [Step("update", "talos-lifecycle", "Release", name, (), old, new) for name in nodes.texts]
-    steps.append(Step("update", "talos-lifecycle", "Manifests", "manifests", (), {}, {}))
+    steps = [PreviewStep("update", "talos-lifecycle", "Release", name, (), old, new) for name in nodes.texts]
+    steps.append(PreviewStep("update", "talos-lifecycle", "Manifests", "manifests", (), {}, {}))
     stack = read("lab", nodes.checkout)
     digest = PulumiPreview(tuple(steps), (), ())
     assert list(lines(build_preview(stack, digest, nodes.state(stack)))) == [
@@ -562,7 +561,9 @@ def test_kubernetes_upgrade_covers_nodes_that_joined_since_the_last(nodes):
     file = nodes.checkout / "Pulumi.lab.yaml"
     file.write_text(file.read_text().replace(KUBERNETES, NEXT_KUBERNETES_PATCH))
     old = {"version": KUBERNETES, "nodes": [{"node": WORKERS[0], "images": {"kubelet": f"kubelet:{KUBERNETES}"}}]}
-    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, {"version": NEXT_KUBERNETES_PATCH})
+    step = PreviewStep(
+        "update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, {"version": NEXT_KUBERNETES_PATCH}
+    )
     stack = read("lab", nodes.checkout)
     summary = build_preview(stack, PulumiPreview((step,), (), ()), nodes.state(stack))
     assert summary.rollout.nodes_with(StepKind.KUBERNETES) == tuple(nodes.texts)
@@ -587,23 +588,23 @@ def shown_plan(nodes, change, steps, **options):
 
 def talos_upgrades(names):
     old, new = ({"version": version, "schematic": "a" * 64} for version in (TALOS, NEXT_TALOS_PATCH))
-    return [Step("update", "talos-lifecycle", "Release", name, (), old, new) for name in names]
+    return [PreviewStep("update", "talos-lifecycle", "Release", name, (), old, new) for name in names]
 
 
 def test_guide_shows_the_plan_for_a_new_node(nodes):
     node = {"name": "lab-worker-03", "role": "worker", "address": "127.0.10.23", "installDisk": {"serial": "S3"}}
-    step = Step("create", "talos", "ConfigurationApply", node["name"], (), {}, {})
+    step = PreviewStep("create", "talos", "ConfigurationApply", node["name"], (), {}, {})
     assert_documented("plan-add-node", shown_plan(nodes, {"nodes": [node]}, [step]))
 
 
 def test_guide_shows_the_plan_for_a_retiring_node(nodes):
-    step = Step("delete", "talos-lifecycle", "Membership", "lab-worker-02", (), {}, {})
+    step = PreviewStep("delete", "talos-lifecycle", "Membership", "lab-worker-02", (), {}, {})
     assert_documented("plan-retire-node", shown_plan(nodes, {"nodes": [{"name": step.name, "retire": True}]}, [step]))
 
 
 def test_guide_shows_the_plan_of_a_move(nodes):
     old, new = {"address": "127.0.10.21"}, {"address": "127.0.10.31"}
-    step = Step("update", "talos-lifecycle", "Membership", "lab-worker-01", (), old, new)
+    step = PreviewStep("update", "talos-lifecycle", "Membership", "lab-worker-01", (), old, new)
     assert_documented("plan-move-node", shown_plan(nodes, {"nodes": [{"name": step.name, **new}]}, [step]))
 
 
@@ -620,20 +621,20 @@ def test_guide_shows_the_plan_of_a_talos_upgrade(nodes):
 
 def test_guide_shows_the_plan_of_a_kubernetes_upgrade(nodes):
     old, new = ({"version": version} for version in (KUBERNETES, NEXT_KUBERNETES_PATCH))
-    step = Step("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, new)
+    step = PreviewStep("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, new)
     change = {"versions": {"kubernetes": NEXT_KUBERNETES_PATCH}}
     assert_documented("plan-kubernetes-upgrade", shown_plan(nodes, change, [step]))
 
 
 def test_move_is_one_tried_reboot_and_erases_nothing(nodes: FakeNodes) -> None:
     stack, name = read("lab", nodes.checkout), "lab-worker-01"
-    move = Step(
+    move = PreviewStep(
         "update", "talos-lifecycle", "Membership", name, (), {"address": "127.0.10.9"}, {"address": "127.0.10.21"}
     )
     addresses = {node.name: str(node.address) for node in lab_topology().nodes} | {name: "127.0.10.9"}
     state = replace(nodes.state(stack), member_addresses=addresses, is_bootstrapped=True)
     summary = build_preview(stack, PulumiPreview((move,), (), ()), state, query_reapplied=True)
-    assert summary.rollout.steps[name][0] == NodeStep(StepKind.MOVE, drains=True, reboots=True, is_tried=True)
+    assert summary.rollout.steps[name][0] == RolloutStep(StepKind.MOVE, drains=True, reboots=True, is_tried=True)
     assert summary.has_changes and summary.rollout.rebooted == (name,) and not summary.rollout.erased
     assert json_format.to_json(summary)["moving"] == [{"node": name, "from": "127.0.10.9", "to": "127.0.10.21"}]
 
@@ -681,10 +682,10 @@ def test_nodes_join_in_the_plan_when_they_do_in_the_update():
 
 def test_first_proxmox_plan_uses_the_terms_of_the_platform():
     steps = (
-        Step("create", "proxmoxve", "PoolLegacy", "pool", (), {}, {"poolId": "home"}),
-        Step("create", "proxmoxve", "File", "pve-talos.qcow2", (), {}, {}),
-        Step("create", "proxmoxve", "VmLegacy", "w1", (), {}, {}),
-        Step("create", "talos-lifecycle", "Manifests", "manifests", (), {}, {}),
+        PreviewStep("create", "proxmoxve", "PoolLegacy", "pool", (), {}, {"poolId": "home"}),
+        PreviewStep("create", "proxmoxve", "File", "pve-talos.qcow2", (), {}, {}),
+        PreviewStep("create", "proxmoxve", "VmLegacy", "w1", (), {}, {}),
+        PreviewStep("create", "talos-lifecycle", "Manifests", "manifests", (), {}, {}),
     )
     report = ProgramReport(machines={"w1": MachineChange(new=GROWN.new)})
     summary = Preview.of("lab", PulumiPreview(steps, (), (), report=report))
@@ -709,9 +710,9 @@ def test_resumed_upgrade_announces_no_upgrade_of_a_node_that_has_it(cordoned, no
     stack = read("lab", nodes.checkout)
     topology = load_topology(stack)
     current = new | {"schematic": installed_schematic(topology.image_of(topology.node("lab-worker-01")))}
-    steps = [Step("update", "talos-lifecycle", "Release", name, (), current, current) for name in cordoned]
+    steps = [PreviewStep("update", "talos-lifecycle", "Release", name, (), current, current) for name in cordoned]
     digest = PulumiPreview(
-        (*steps, Step("update", "talos-lifecycle", "Release", "lab-worker-02", (), old, new)), (), ()
+        (*steps, PreviewStep("update", "talos-lifecycle", "Release", "lab-worker-02", (), old, new)), (), ()
     )
     summary = build_preview(stack, digest, nodes.state(stack))
     text = "\n".join(lines(summary))
@@ -724,7 +725,7 @@ def test_resumed_upgrade_announces_no_upgrade_of_a_node_that_has_it(cordoned, no
 @pytest.mark.parametrize("dead", ["lab-worker-01", "lab-worker-02"])
 def test_dead_node_that_is_removed_is_neither_drained_nor_in_the_way(op, dead, nodes):
     del nodes.texts[dead]
-    step = Step(op, "talos-lifecycle", "Membership", "lab-worker-02", (), {}, {})
+    step = PreviewStep(op, "talos-lifecycle", "Membership", "lab-worker-02", (), {}, {})
     text = shown_plan(nodes, {"nodes": [{"name": step.name, "retire": op == "delete"}]}, [step], query_reapplied=True)
     is_removed = dead == step.name
     assert ("Removed without a drain, unless it answers again: lab-worker-02 (it is off)" in text) is is_removed

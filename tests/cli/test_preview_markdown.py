@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
 from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview.pulumi_preview import Step
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
@@ -44,7 +44,7 @@ def preview_with(text: str) -> Preview:
         changed=changes,
         edited=changes,
         unreachable=(text,),
-        resources=(Step("create", "proxmoxve", "Vm", text, (text,), {}, {}),),
+        resources=(PreviewStep("create", "proxmoxve", "Vm", text, (text,), {}, {}),),
     )
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.lifecycle.rollout.compare import compare_cluster
-from talos_stacks.masking import MASK
 from talos_stacks.program_report.differences import ChangedValue, Differences
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
+from talos_stacks.utilities.masking import MASK
 from tests.cli.updates import fake_updates, step
 from tests.components.rollout.support import lab_topology
 from tests.deployed.entries import resource

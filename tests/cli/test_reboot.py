@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.pulumi import run_pulumi
 from talos_stacks.lifecycle.node import losses
@@ -112,10 +112,10 @@ def test_command_lists_its_losses_before_it_asks_and_needs_the_lock(run, memory,
 def test_up_lists_its_losses_before_it_asks(run, monkeypatch):
     monkeypatch.setattr("os.environ", dict(os.environ))
     monkeypatch.setattr(losses, "local_volumes", AsyncMock(return_value=["data"]))
-    preview = PulumiPreview((Step("delete", "talos-lifecycle", "Membership", "w1", (), {}, {}),), (), ())
+    preview = PulumiPreview((PreviewStep("delete", "talos-lifecycle", "Membership", "w1", (), {}, {}),), (), ())
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.open_stack", lambda *_, **__: StateIndex())
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.preview_update", lambda *_, **__: preview)
-    plan = steps.RolloutPlan({"w1": (steps.Step(steps.StepKind.REMOVAL, drains=True, erases=True),)})
+    plan = steps.RolloutPlan({"w1": (steps.RolloutStep(steps.StepKind.REMOVAL, drains=True, erases=True),)})
     summary = replace(Preview.of("demo", preview), rollout=plan)
     monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: summary)
     code, out, err = run("up")
@@ -133,7 +133,7 @@ def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(run
 @pytest.mark.parametrize("is_alias", [False, True])
 def test_recover_removes_our_cordon(run, memory, monkeypatch, capsys, is_alias):
     monkeypatch.setattr("os.environ", dict(os.environ))
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_, **__: [])
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", lambda *_, **__: [])
     memory.kubernetes.cordon("w1", CORDON)
     code, out, err = (run_pulumi(["recover", "--stack", "demo"]), *capsys.readouterr()) if is_alias else run("recover")
     assert code == 0 and "w1: removed the cordon" in out, err

@@ -9,7 +9,7 @@ import pytest
 
 from talos_stacks.clients.openstack import Session
 from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_cli import port_access
+from talos_stacks.pulumi_cli.ports import port_access
 from tests.cli.destroy.support import CLUSTER, write_stack
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import fake_updates

@@ -9,7 +9,7 @@ import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.pulumi_cli import command as wrapper
-from talos_stacks.pulumi_cli.plans import pulumi_command
+from talos_stacks.pulumi_cli.saved_plans.plans import pulumi_command
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.secrets import SIGNATURE_KEY
 from tests.cli.many_stacks.support import write_stacks

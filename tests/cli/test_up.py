@@ -17,7 +17,7 @@ from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.machines import Disk, Machine, MachineChange
+from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.processes import current_user
@@ -124,7 +124,7 @@ def test_retry_after_a_dead_lock_keeps_to_the_previewed_files(
     holder = f"created by {current_user().name}@{socket.gethostname()} (pid {os.getpid() + 1}) at noon"
     updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s).\n  {holder}"))
     monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.command_line", lambda _: "")
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", recover)
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", recover)
     code, _, err = run("up", "--yes")
     assert (code, len(updates.options)) == (1, 1) and "changed: patches/all/80-new.yaml" in err
 
@@ -187,7 +187,9 @@ def test_erasures_name_the_disks_that_the_program_has_observed(run: Run, fake_pu
         json.dumps({"steps": [step("delete", tokens.PROXMOX_VM, "w-1", "121", "w-1")]})
     )
     others = [Disk("", "scsi9", volume="lvm:vm-9-pvc", belongs_to_vm=False), Disk("", "unused0", volume="lvm:vm-121-1")]
-    vm = Machine(121, "pve", 2, 4096, disks=[Disk("pgdata", "scsi1", 500, volume="lvm:vm-121-2")], other_disks=others)
+    vm = ReportedVm(
+        121, "pve", 2, 4096, disks=[Disk("pgdata", "scsi1", 500, volume="lvm:vm-121-2")], other_disks=others
+    )
     fake_report(fake_pulumi, machines={"w-1": MachineChange(vm)})
     assert run("up")[1].rpartition(" erases:\n")[2] == (
         "   w-1: the VM with the ID 121 is deleted, with pgdata (scsi1, 500 GiB, lvm:vm-121-2) and an unused disk"
@@ -285,7 +287,7 @@ def test_lock_that_only_pulumi_can_read_is_removed_only_if_its_holder_is_dead(
     holder = f"created by {current_user().name}@{host or socket.gethostname()} (pid {os.getpid() + 1}) at noon"
     updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s). `pulumi cancel`\n  {holder}"))
     monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.command_line", lambda _: command)
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_, **__: ["lock removed"])
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", lambda *_, **__: ["lock removed"])
     code, out, err = run("up", "--yes")
     assert (code, len(updates.options), "lock removed" in out) == ((1, 1, False) if error else (0, 2, True))
     assert error in err and "cancel" not in out + err
@@ -300,7 +302,7 @@ def test_lock_file_decides_over_the_holder_in_the_error(
     module = "talos_stacks.pulumi_cli.lock_holders"
     monkeypatch.setattr(f"{module}.command_line", lambda _: "")
     monkeypatch.setattr(f"{module}.current_holders", lambda _: unknown if updates.options else [])
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_, **__: [])
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", lambda *_, **__: [])
     code, _, err = run("up", "--yes")
     assert (code, len(updates.options)) == (1, 1) and "an update in a container" in err
 

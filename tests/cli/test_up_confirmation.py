@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import planning, stack_update
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.internal_variables import WITHOUT_ETCD
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
@@ -170,7 +170,9 @@ def test_rollout_ends_by_saying_whether_every_node_was_verified(run, updates, un
         pytest.param({"resources": ()}, [], True, id="step without a summary"),
         pytest.param({"unreachable": ("w-1: it is off",)}, [], True, id="unreachable"),
         pytest.param({"edited": (ValueChange("", "+ a: 1", Impact.NOTHING, ""),)}, [], True, id="edited"),
-        pytest.param({"rollout": RolloutPlan({"w-1": (Step(StepKind.REMOVAL, erases=True),)})}, [], True, id="erased"),
+        pytest.param(
+            {"rollout": RolloutPlan({"w-1": (RolloutStep(StepKind.REMOVAL, erases=True),)})}, [], True, id="erased"
+        ),
     ],
 )
 def test_only_routine_plans_of_several_stacks_are_merged(run, summary, fields, flags, is_in_full):

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.program_report.machines import Disk, Machine, MachineChange
+from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from tests.cli.updates import fake_updates, step
@@ -77,7 +77,7 @@ def test_vm_that_a_failed_rebuild_leaves_in_the_state_is_not_kept_from_starting(
 def test_plan_does_not_claim_to_wipe_a_vm_that_is_given_up(run, fake_pulumi):
     steps = [step("delete", tokens.PROXMOX_VM, "w1", "121", "w1"), step("delete", tokens.MEMBERSHIP, "w1", "w1", "w1")]
     (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
-    vm = Machine(121, "pve2", 2, 4096, disks=[Disk("data", "scsi1", 50)])
+    vm = ReportedVm(121, "pve2", 2, 4096, disks=[Disk("data", "scsi1", 50)])
     fake_report(fake_pulumi, outage=HostOutage(given_up={"w1": "pve2"}), machines={"w1": MachineChange(vm)})
     _, out, _ = run("up")
     assert "data at scsi1: given up with its data (50 GiB); it stays on pve2" in out and "deleted with" not in out

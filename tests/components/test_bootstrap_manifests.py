@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.bring_up import BringUp
-from talos_stacks.components.changes.bootstrap_only import check_handover
+from talos_stacks.components.changes.analysis import check_handover
 from talos_stacks.components.changes.change import StackChange
 
 from talos_stacks.deployed.state import AppliedConfig, DeployedState

@@ -11,8 +11,8 @@ from talos_stacks.components.state.previous import PreviousState
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_cli.erasures import confirmed_keys, descriptions_of, find_erasures
-from talos_stacks.pulumi_cli.preview import Step
+from talos_stacks.pulumi_cli.erasure.erasures import confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.pulumi_cli.preview import PreviewStep
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.simulator.fake_providers.values import decode
 from tests.components.mocked import Mocks, RecordingMonitor, requests
@@ -145,7 +145,7 @@ def test_unprotected_data_is_erased_only_if_the_plan_listed_it(state, monkeypatc
     registry["protect"] = False
     monkeypatch.setenv(CONFIRMED_ERASURES, "")
     assert_rejected("the registry .* was not deleted, because the plan of this update did not list", registry=None)
-    step = Step("delete", "scaleway", "Namespace", "registry", (), {}, {}, resource=StateResource.of(registry))
+    step = PreviewStep("delete", "scaleway", "Namespace", "registry", (), {}, {}, resource=StateResource.of(registry))
     erasures = find_erasures([step], StateIndex(state.values()), ProgramReport())
     assert descriptions_of(erasures) == ["foundation: the registry staging-2b6f0c1e with its images is deleted"]
     monkeypatch.setenv(CONFIRMED_ERASURES, confirmed_keys(erasures))

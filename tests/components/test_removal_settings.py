@@ -7,8 +7,8 @@ import pytest
 from talos_stacks.components.resources.node import _membership, removal_config
 
 from talos_stacks.lifecycle.node_removal import run
-from talos_stacks.lifecycle.provider.resources.base import Call
-from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
+from talos_stacks.lifecycle_provider.resources.base import Call
+from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import load
 from tests.components.options import cluster

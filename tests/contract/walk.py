@@ -6,7 +6,7 @@ from functools import partial
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.machinery import client_certificate
 from talos_stacks.simulator.image_factory.registry import Registry
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.phases import Phase, follow, is_ready
 from tests.contract.recorder import record_again
@@ -47,7 +47,7 @@ class Walk:
         await self._follow("timeline-reset-graceful", third, reset)
         await self._lose_etcd(first, second, third)
 
-    async def _first_control_plane(self, machine: Machine) -> None:
+    async def _first_control_plane(self, machine: SimulatedMachine) -> None:
         if not await self._record("maintenance", machine):  # its last call applies the configuration
             await self._configure(machine)
         await until(lambda: machine.session and machine.session.kubelet.running, "the kubelet runs")
@@ -58,7 +58,7 @@ class Walk:
             await self._record("controlplane-bootstrap-recover-without-snapshot", machine)
         await self._lab.bootstrap(machine)
 
-    async def _join(self, second: Machine, third: Machine, worker: Machine) -> None:
+    async def _join(self, second: SimulatedMachine, third: SimulatedMachine, worker: SimulatedMachine) -> None:
         await self._configure(second)
         await self._configure(worker)
         await until(lambda: has_booted(second) and self._lab.events("etcd-voting"), "two voting members")
@@ -69,7 +69,7 @@ class Walk:
         self._lab.faults.clear(third.name, "etcd-behind")
         await self._until_all_are_ready()
 
-    async def _lose_etcd(self, first: Machine, second: Machine, third: Machine) -> None:
+    async def _lose_etcd(self, first: SimulatedMachine, second: SimulatedMachine, third: SimulatedMachine) -> None:
         kill = third.session.etcd.process.kill
         with self._lab.clock.paused():  # the service does not restart
             await self._record("controlplane-etcd-killed-during-snapshot", third, during_snapshot=kill)
@@ -82,7 +82,7 @@ class Walk:
         await self._record("controlplane-quorum-lost", first)
 
     async def _record(
-        self, state: str, machine: Machine, during_snapshot: Callable[[], Awaitable[object]] | None = None
+        self, state: str, machine: SimulatedMachine, during_snapshot: Callable[[], Awaitable[object]] | None = None
     ) -> bool:
         """Make the calls of the real recording; return whether there is one."""
         name = f"{self._folder}/{state}"
@@ -92,7 +92,9 @@ class Walk:
         self.recordings[name] = await record_again(name, machine.hardware.address, self._credentials, inputs)
         return True
 
-    async def _follow(self, timeline: str, machine: Machine, start: Callable[[Client], Awaitable[object]]) -> None:
+    async def _follow(
+        self, timeline: str, machine: SimulatedMachine, start: Callable[[Client], Awaitable[object]]
+    ) -> None:
         name = f"{self._folder}/{timeline}"
         if name not in find(timeline):
             return
@@ -104,14 +106,14 @@ class Walk:
         for machine in self._lab.simulation.machines.values():
             await until(partial(is_ready, self._lab, machine), f"{machine.name} is ready")
 
-    def _configuration(self, machine: Machine) -> str:
+    def _configuration(self, machine: SimulatedMachine) -> str:
         role = "controlplane" if machine.name.startswith("cp") else "worker"
         return self._lab.configuration(machine.name, role)
 
-    async def _configure(self, machine: Machine) -> None:
+    async def _configure(self, machine: SimulatedMachine) -> None:
         await self._lab.apply(machine, self._configuration(machine))
 
-    async def _query(self, machine: Machine, query: Callable[[Client], Awaitable]):
+    async def _query(self, machine: SimulatedMachine, query: Callable[[Client], Awaitable]):
         """Return the result of a query as an administrator, or None if it fails."""
         try:
             async with Client(machine.hardware.address, self._credentials[ADMIN]) as client:
@@ -119,17 +121,17 @@ class Walk:
         except TalosError:
             return None
 
-    async def _etcd_is(self, machine: Machine, state: str) -> bool:
+    async def _etcd_is(self, machine: SimulatedMachine, state: str) -> bool:
         etcd = (await self._query(machine, Client.services) or {}).get("etcd")
         return etcd is not None and etcd.state == state
 
-    async def _is_settled_learner(self, machine: Machine) -> bool:
+    async def _is_settled_learner(self, machine: SimulatedMachine) -> bool:
         if not (machine.session and machine.session.kubelet.joined and "learner" in machine.session.etcd.message):
             return False
         status = await self._query(machine, Client.etcd_status)
         return bool(status and status.leader and status.storage_version)
 
-    async def _has_lost_quorum(self, machine: Machine) -> bool:
+    async def _has_lost_quorum(self, machine: SimulatedMachine) -> bool:
         status = await self._query(machine, Client.etcd_status)
         return status is not None and not status.leader and not machine.session.etcd.healthy
 

@@ -14,12 +14,12 @@ from talos_stacks.clients.talos import address_map
 from talos_stacks.deployed import plain_destroy
 from talos_stacks.internal_variables import ANSWERING_NODES, DESTROY
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.provider.plugin import Plugin
-from talos_stacks.lifecycle.provider.server import Servicer
+from talos_stacks.lifecycle_provider.plugin import Plugin
+from talos_stacks.lifecycle_provider.server import Servicer
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.pulumi_cli import invocation
-from talos_stacks.pulumi_cli.gateway import PortForwardError
-from talos_stacks.pulumi_cli.port_keeper import PortKeeper
+from talos_stacks.pulumi_cli.ports.gateway import PortForwardError
+from talos_stacks.pulumi_cli.ports.port_keeper import PortKeeper
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from tests.cli.memory_pulumi import memory_pulumi

@@ -12,7 +12,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machine_identity import MachineIdentity
 from talos_stacks.machineconfig import Patch
 from talos_stacks.machineconfig.placeholder import placeholder
-from talos_stacks.masking import add_secrets
+from talos_stacks.utilities.masking import add_secrets
 from tests.cli.states import with_configs
 from tests.components.changes.support import ROOT, change_of, deployed_resources, edit_node, lab_plan, read_state
 from tests.documents import document

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.processes import wait_until
 from tests.docs.examples import EXCERPT, STACK_FILE, merge
 from tests.docs.outputs import assert_quotes

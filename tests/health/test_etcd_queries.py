@@ -12,7 +12,7 @@ from talos_stacks.health import etcd
 from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.members import EtcdCluster
 from talos_stacks.health.polling import WaitOptions
-from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.utilities.ports import TALOS_API_PORT
 from tests.memory_cluster.calls import hang
 from tests.memory_cluster.errors import RpcError
 

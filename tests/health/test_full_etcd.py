@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.outage import NodeOutage
-from talos_stacks.lifecycle.node.spec import NodeRef, PriorState, Task
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, PriorState
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from tests.cli.machines import member
 from tests.simulator.machine.etcd_load import MIB, fill_database, quota_patch
@@ -103,5 +103,5 @@ async def test_alarm_after_the_drain_leaves_the_cordon_with_a_warning(lab):
     await nodes.patch("cp1", {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}})
     await raise_alarm(lab)
     async with operation_context(30, lab.credentials(), messages.append) as context:
-        await NodeOutage(Task(node, True, (node,), 30, 0, False), *context).restore(PriorState(True, True))
+        await NodeOutage(NodeTask(node, True, (node,), 30, 0, False), *context).restore(PriorState(True, True))
     assert "may still be cordoned" in messages[-1] and "etcd has an alarm" in messages[-1]

@@ -17,15 +17,15 @@ EXCLUDED = {
 """The modules and folders that have no guard to break, each with the reason."""
 
 KINDS = {
-    "credentials": r"(pulumi_cli/|new_)credential|platform_access",
+    "credentials": r"provider_credentials/|new_credential",
     "drains": r"drain|outage|reboot|kubernetes_node|machine_change|transforms/|talos_upgrade/run|kept_link",
     "erasures": r"eras|delet|destroy|wipe|confirm|last_replicas|invocation|stack_update|commands/(replace|reset)",
     "flags": r"flags|invocation|replace_targets|pulumi_cli/selection",
-    "identity": r"identity|roster|trust|talos/guard|leaving_vms|existing_cluster",
+    "identity": r"identity|roster|trust|talos/guard|leaving_vms|up/preparation",
     "kubeadm": r"kubeadm|rollout/migration|imported_pki|running_cluster",
-    "locks": r"[/_]lock|pulumi_cli/recover",
-    "plans": r"pulumi_cli/plan|saved_plan|confirmed_inputs|approval/|fingerprint",
-    "ports": r"pulumi_cli/(port_|\w*gateway)|gateway_ports|node_ports",
+    "locks": r"[/_]lock|recovery/recover",
+    "plans": r"saved_plan|confirmed_inputs|approval/|fingerprint",
+    "ports": r"pulumi_cli/ports/|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
     "resuming": r"(begun|failed|unfinished)_update|interrupted|leftover|replacements|bootstrap\.|effect_gate|/steps",
     "secrets": r"secret|mask|redaction|machine_config|start_guards|deployed/update",

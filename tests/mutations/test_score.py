@@ -17,9 +17,9 @@ from tests.mutations.scope import EXCLUDED, KINDS, all_modules, modules_of
 
 pytestmark = pytest.mark.slow
 
-MODULE = "talos_stacks/masking.py"
+MODULE = "talos_stacks/utilities/masking.py"
 TESTS = """
-from talos_stacks.masking import add_secrets, mask_json
+from talos_stacks.utilities.masking import add_secrets, mask_json
 
 def test_strong():
     add_secrets(["a-long-secret-value"])

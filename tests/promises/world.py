@@ -10,7 +10,7 @@ from functools import cache
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
-from talos_stacks.lifecycle.node.spec import PriorState, Task
+from talos_stacks.lifecycle.node.spec import NodeTask, PriorState
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.runner import NodeRunner
@@ -107,7 +107,7 @@ class World:
 
     async def _drain(self, name):
         async with operation_context(TIMEOUT, self.memory.credentials, self.memory.report) as context:
-            node = MachineNode(self.memory.task(Task, name), *context)
+            node = MachineNode(self.memory.task(NodeTask, name), *context)
             async with node.uncordon_on_error():
                 await node.drain()
 

@@ -27,7 +27,8 @@ print("unexpected:", len(signal.sigpending()), file=sys.stderr)
 """Takes one signal for each line of input. Like the real one, it can exit with 0 after a cancellation."""
 COMMAND = """
 import os, sys
-from talos_stacks.pulumi_cli import entrypoint, launcher, signals
+from talos_stacks.pulumi_cli import launcher, signals
+from talos_stacks.pulumi_cli.console import entrypoint
 signals._WITNESS_SECONDS, signals._ECHO_SECONDS = float(sys.argv[2]), 600
 
 def command():
@@ -87,7 +88,7 @@ def test_signal_during_the_start_reaches_pulumi():
 def test_command_cleans_up_after_a_signal_outside_pulumi(cancel):
     program = """
 import asyncio, signal, sys
-from talos_stacks.pulumi_cli import entrypoint
+from talos_stacks.pulumi_cli.console import entrypoint
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 async def work():

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks import progress
 from talos_stacks.internal_variables import RELAYS_MESSAGES
-from talos_stacks.lifecycle.provider.log import EngineLog
+from talos_stacks.lifecycle_provider.log import EngineLog
 from tests.checkout import ROOT
 
 PROGRAM = f"""

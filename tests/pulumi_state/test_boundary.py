@@ -18,7 +18,7 @@ OTHER_FORMATS = (
     "talos_stacks/cli/commands/preview/",  # the steps of a preview
     "talos_stacks/cli/output/progress/rows.py",  # the engine's events
     "talos_stacks/pulumi_cli/preview.py",
-    "talos_stacks/lifecycle/provider/",  # the properties in a provider's request
+    "talos_stacks/lifecycle_provider/",  # the properties in a provider's request
     "talos_stacks/clients/proxmox_vm.py",  # the pending changes of a VM
     "talos_stacks/simulator/cloud/proxmox_disks.py",  # the parameters of a request to Proxmox VE
     "talos_stacks/simulator/fake_providers/proxmoxve/tasks.py",  # the same, in a task

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.cli.main import parser
 from talos_stacks.clients.talos import Client
-from talos_stacks.lifecycle.provider.resources import RESOURCES
+from talos_stacks.lifecycle_provider.resources import RESOURCES
 from talos_stacks.pulumi_state import tokens
 from tests.careless.commands import LEFT_OUT, leaf_parsers
 from tests.sweep.judge import Baseline

@@ -17,7 +17,7 @@ import pytest
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import address_map
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.provider.resources.base import Call
+from talos_stacks.lifecycle_provider.resources.base import Call
 from talos_stacks.progress import EventKind, ProgressEvent
 from tests.components.rollout.memory_program import STEP_ERRORS
 from tests.memory_cluster.clock import VirtualClock

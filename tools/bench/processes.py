@@ -19,7 +19,7 @@ _TICKS = os.sysconf("SC_CLK_TCK")
 _KINDS: tuple[tuple[str, str], ...] = (
     ("pulumi_cli/language_host.py", "program"),
     ("pulumi-language-", "program"),
-    ("talos_stacks.lifecycle.provider", "lifecycle provider"),
+    ("talos_stacks.lifecycle_provider", "lifecycle provider"),
     ("talos_stacks.simulator.fake_providers", "plugin"),
     ("pulumi-resource-", "plugin"),
     ("talos_stacks.simulator.lab.simulation", "simulator"),

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 import pulumi
 from pulumi_openstack import loadbalancer, networking
 
-from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.openstack.rules import load_balancer_addresses
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 from .network import Network
 from .provider import settings_of

@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, Machine, MachineChange
-from talos_stacks.pulumi_cli.vm_values import observed_machine, stored_machine
+from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
+from talos_stacks.pulumi_cli.erasure.vm_values import observed_machine, stored_machine
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import ProxmoxNode
 from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
@@ -64,7 +64,7 @@ class VmComparison:
             return []
         return list(find_lost_devices(observed, self._nodes[name], self._settings))
 
-    async def _existing(self, name: str, vm: DeployedVm) -> Machine:
+    async def _existing(self, name: str, vm: DeployedVm) -> ReportedVm:
         observed = await self._observe(name, vm)
         if isinstance(observed, str):
             return stored_machine(vm.outputs, observed)
@@ -87,13 +87,13 @@ class VmComparison:
             return "another guest has its ID"
         return observation.vm
 
-    def _declared(self, node: ProxmoxNode, vm: DeployedVm | None) -> Machine:
+    def _declared(self, node: ProxmoxNode, vm: DeployedVm | None) -> ReportedVm:
         """Return a new VM."""
         vm_id = node.desired_vm_id(vm.vm_id if vm else None)
         disks = list(self._declared_disks(node, None))
-        return Machine(vm_id, self._settings.host_of(node), node.cores, node.memory, disks=disks)
+        return ReportedVm(vm_id, self._settings.host_of(node), node.cores, node.memory, disks=disks)
 
-    def _declared_disks(self, node: ProxmoxNode, old: Machine | None) -> Iterator[Disk]:
+    def _declared_disks(self, node: ProxmoxNode, old: ReportedVm | None) -> Iterator[Disk]:
         settings = self._settings
         # An imported VM may boot from any slot.
         slot = next((disk.slot for disk in old.disks if disk.name == SYSTEM_DISK), "scsi0") if old else "scsi0"
@@ -102,7 +102,7 @@ class VmComparison:
             datastore, cache = settings.datastore_of(node, disk), settings.cache_of(node, disk) or ""
             yield Disk(str(key_of(name)[-1]), interface_of(disk), disk.size, datastore, cache)
 
-    def _updated(self, node: ProxmoxNode, vm: DeployedVm, old: Machine) -> Machine:
+    def _updated(self, node: ProxmoxNode, vm: DeployedVm, old: ReportedVm) -> ReportedVm:
         """Return a VM that stays."""
         stored = stored_machine(vm.outputs)
         migrates = node.name in self._migrations.planned or (node.hold and node.name in self._migrations.postponed)
@@ -120,7 +120,7 @@ class VmComparison:
             disks=[self._updated_disk(node.name, disk, old, stored) for disk in self._declared_disks(node, old)],
         )
 
-    def _updated_disk(self, name: str, wanted: Disk, old: Machine, stored: Machine) -> Disk:
+    def _updated_disk(self, name: str, wanted: Disk, old: ReportedVm, stored: ReportedVm) -> Disk:
         shared = self._shared_vms.shared.get(name)
         existing = next((disk for disk in old.disks if disk.slot == wanted.slot), None)
         if existing is None:

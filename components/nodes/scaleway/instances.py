@@ -6,7 +6,7 @@ from typing import TypeVar
 import pulumi
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
-from talos_stacks.clients.scaleway.instances import Server, attach_volume, get_server, grow_volume
+from talos_stacks.clients.scaleway.instances import ScalewayInstance, attach_volume, get_server, grow_volume
 from talos_stacks.platform_clients import ScalewayLogin, platform_client
 from talos_stacks.pulumi_state.inputs import disk_revision
 from talos_stacks.topology import ScalewayNode, Topology
@@ -35,7 +35,9 @@ def is_resized(node: ScalewayNode, deployed: Deployed) -> bool:
     return str(deployed.servers.get(node.name, {}).get("type", node.type)).upper() != node.type.upper()
 
 
-def other_volumes(topology: Topology, node: ScalewayNode, deployed: Deployed, server: Server | None) -> list[str]:
+def other_volumes(
+    topology: Topology, node: ScalewayNode, deployed: Deployed, server: ScalewayInstance | None
+) -> list[str]:
     """Return the IDs of an Instance's volumes that the stack does not manage, such as those of the CSI driver."""
     locality = deployed.locality_of(topology, node)
     attached = {*deployed.attached(node.name), *map(locality.zoned, server.volumes if server else ())}
@@ -116,7 +118,7 @@ class Instances:
             return [unreadable_machine(error)]
         return list(self._obstacles(name, server, is_deleted)) if server else []
 
-    def _obstacles(self, name: str, server: Server, is_deleted: bool) -> Iterator[str]:
+    def _obstacles(self, name: str, server: ScalewayInstance, is_deleted: bool) -> Iterator[str]:
         node, zone = None if is_deleted else self._nodes.get(name), self._ids[name].partition("/")[0]
         if server.state == "locked":
             yield "is locked by Scaleway; ask Scaleway's support to unlock it"
@@ -134,14 +136,14 @@ class Instances:
                 " update; run `talos-stacks up` again, which leaves it attached"
             )
 
-    async def _get(self, name: str) -> Server | None:
+    async def _get(self, name: str) -> ScalewayInstance | None:
         try:
             return await self._read(name)
         except ScalewayError as error:
             pulumi.log.warn(f"could not check the Instance of {name}: {error}")
             return None
 
-    async def _read(self, name: str) -> Server | None:
+    async def _read(self, name: str) -> ScalewayInstance | None:
         if not self._ids.get(name):
             return None
         zone, _, server_id = self._ids[name].partition("/")

@@ -12,7 +12,7 @@ import pulumi
 
 from talos_stacks.clients.scaleway import Client
 from talos_stacks.clients.scaleway.gateway import Gateway
-from talos_stacks.clients.scaleway.instances import Server, ServerType, list_servers, server_types, shortages
+from talos_stacks.clients.scaleway.instances import ScalewayInstance, ServerType, list_servers, server_types, shortages
 from talos_stacks.findings import Finding, did_you_mean
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
 from talos_stacks.topology import ScalewayNode, Topology
@@ -89,7 +89,7 @@ async def _check_instances(
     return errors
 
 
-async def _servers(localities: Collection[Locality], client: Client) -> dict[str, Server]:
+async def _servers(localities: Collection[Locality], client: Client) -> dict[str, ScalewayInstance]:
     servers = {}
     for locality in sorted(localities, key=lambda locality: locality.zone):
         for server in await list_servers(client, locality.zone, locality.project):
@@ -134,7 +134,7 @@ def _changes_architecture(topology: Topology, node: ScalewayNode, deployed: Depl
 
 
 def _check_new_node(
-    topology: Topology, node: ScalewayNode, deployed: Deployed, servers: Mapping[str, Server]
+    topology: Topology, node: ScalewayNode, deployed: Deployed, servers: Mapping[str, ScalewayInstance]
 ) -> Iterator[Finding]:
     """Check that an adopted Instance has its volumes, and that no other Instance has the node's name."""
     location = topology.place_of(node)
@@ -159,11 +159,11 @@ def _check_new_node(
                 pulumi.log.warn(str(finding))
 
 
-def _is_own_node(topology: Topology, server: Server) -> bool:
+def _is_own_node(topology: Topology, server: ScalewayInstance) -> bool:
     """Return whether an Instance is a node of this cluster, judging by its tags and its private NIC."""
     return bool(server.private_nics) and _has_own_tags(topology, server)
 
 
-def _has_own_tags(topology: Topology, server: Server) -> bool:
+def _has_own_tags(topology: Topology, server: ScalewayInstance) -> bool:
     is_ours = CLUSTER_TAG not in server.tags or stack_from_tags(server.tags) == pulumi.get_stack()
     return {"talos", topology.name} <= {*server.tags} and is_ours

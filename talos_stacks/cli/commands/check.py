@@ -28,7 +28,7 @@ from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.project import ignored_stack_files
-from talos_stacks.pulumi_cli.hints import address_hints_to
+from talos_stacks.pulumi_cli.console.hints import address_hints_to
 from talos_stacks.topology.stackfile import StackFileError, project_file_errors
 from talos_stacks.validation import validate_stack
 

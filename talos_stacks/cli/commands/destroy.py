@@ -1,11 +1,13 @@
 """`talos-stacks destroy`: destroy a cluster or a foundation."""
 
 import argparse
+import sys
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from talos_stacks.cli.commands.destroy_progress import DestroyProgress
+from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
@@ -13,19 +15,24 @@ from talos_stacks.cli.deployed.foundation import describe_destroyed_foundation, 
 from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
+from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.resource_kinds import describe_kind
+from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, printable
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
+from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.deployed.destroy_resets import require_resets
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.findings import WARNING_PREFIX, join_names
 from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
-from talos_stacks.pulumi_cli.credentials import store_credentials
+from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
+from talos_stacks.pulumi_cli.provider_credentials.credentials import store_credentials
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
 
@@ -187,3 +194,43 @@ def _describe_effects(stack: StackFile, resources: StateIndex, deployed: Deploye
         yield from describe_destroyed_foundation(resources)
     elif not cluster:
         yield f"the resources in the state of {stack.name} will be destroyed; it has no cluster"
+
+
+class DestroyProgress:
+    """Follows the runs of ``pulumi destroy`` that together destroy a stack. They share one log and one summary."""
+
+    def __init__(self, stack: StackRef, *, verbose: bool) -> None:
+        self._stack = stack
+        self._verbose = verbose
+        self._log = new_log(stack)
+        self._started = time.monotonic()
+        self._result = UpdateResult(0)
+
+    def run(self, title: str, launch: Launch) -> int:
+        """Run Pulumi and return its exit code. If it stops early, print the summary. Raises KeyboardInterrupt."""
+        result = run_update(launch, title, self._log, verbose=self._verbose)
+        self._result = replace(result, rows=(*self._result.rows, *result.rows))
+        if not result.code:
+            return 0
+        self._print_summary()
+        if result.code == INTERRUPTED:
+            raise KeyboardInterrupt
+        print_progress(f"{colorize('error:', 'red', sys.stderr)} {printable(result.cause, sys.stderr)}")
+        return result.code
+
+    def print_success(self) -> None:
+        """Print the summary, with the protected resources that remain. Pulumi counts them only in its own display."""
+        try:
+            remaining = StateIndex(backend.resources(self._stack))
+        except CliError as error:
+            self._print_summary([summary.titled_line("not verified", f"protected resources may remain: {error}")])
+            return
+        names = [f"{describe_kind(item.kind)} {item.name}" for item in remaining if item.is_protected]
+        kept = f"{join_names(names, limit=6)} (protected), with all dependencies"
+        self._print_summary([summary.titled_line("kept", kept)] if names else [])
+
+    def _print_summary(self, details: Sequence[str] = ()) -> None:
+        subject = f"The destruction of {self._stack.name}"
+        outcome = summary.outcome_lines(subject, self._result, time.monotonic() - self._started)
+        for line in (*outcome, *details, summary.log_line(self._log)):
+            print_result(line)

@@ -38,7 +38,7 @@ from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machineconfig.provenance.causes import Cause, OriginsTable, cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
-from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.console.hints import address_hints
 from talos_stacks.topology import Node, stackfile
 
 _ABOUT = """Compare each node's running machine config with the one that your files produce now. You can also compare

@@ -27,7 +27,7 @@ from talos_stacks.machineconfig.redaction import has_secret_object, is_hidden
 from talos_stacks.machineconfig.samples import SampledPaths
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
-from talos_stacks.trees import map_strings, walk
+from talos_stacks.utilities.trees import map_strings, walk
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
 first. For a map or a list, every value in it is explained, including those that a patch deleted.

@@ -32,7 +32,7 @@ from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.machineconfig.provenance.origins import SectionOrigins, origins_table
 from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.sharing import once_per_object
+from talos_stacks.utilities.sharing import once_per_object
 
 _ABOUT = """Write each node's rendered patches and final machine config to a directory, and remove the obsolete files
 of an earlier rendering there. This needs no Pulumi, credentials or network access.

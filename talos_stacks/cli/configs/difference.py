@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.immutable_fields import ImmutableChange
 from talos_stacks.machineconfig.provenance.causes import Cause
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.console.hints import address_hints
 
 _COLORS = {"removed": "red", "changed": "yellow", "added": "green"}
 

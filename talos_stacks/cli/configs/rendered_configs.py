@@ -34,8 +34,8 @@ from talos_stacks.machineconfig.samples import (
 )
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
-from talos_stacks.masking import add_secrets
 from talos_stacks.topology import Node
+from talos_stacks.utilities.masking import add_secrets
 
 if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
     from talos_stacks.deployed.state import DeployedState

@@ -9,7 +9,7 @@ from pathlib import Path
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.project import simulated_stack
-from talos_stacks.pulumi_cli.hints import address_command
+from talos_stacks.pulumi_cli.console.hints import address_command
 from talos_stacks.pulumi_cli.processes import command_line
 
 ONLY_IN_LAB = "only the lab's copy of the stack file has it, and `talos-stacks lab down` deletes that"

@@ -8,10 +8,10 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
-from talos_stacks.masking import mask_json, unmasked
-from talos_stacks.pulumi_cli.hints import address_hints
-from talos_stacks.pulumi_cli.text_encoding import as_utf8, is_utf8
-from talos_stacks.pulumi_cli.wrapping import wrap, write_message
+from talos_stacks.pulumi_cli.console.hints import address_hints
+from talos_stacks.pulumi_cli.console.text_encoding import as_utf8, is_utf8
+from talos_stacks.pulumi_cli.console.wrapping import wrap, write_message
+from talos_stacks.utilities.masking import mask_json, unmasked
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")

@@ -4,11 +4,11 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 
-from talos_stacks import limits
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.cli.project.write_files import write_all
+from talos_stacks.utilities import limits
 
 Record: TypeAlias = Mapping[str, Any]
 """One machine, as `discover --output json` prints it."""

@@ -3,8 +3,8 @@
 import sys
 from pathlib import Path
 
-from talos_stacks import limits, terminal_clock
 from talos_stacks.cli.errors import CliError
+from talos_stacks.utilities import limits, terminal_clock
 
 
 def read_text_file(path: Path) -> str:

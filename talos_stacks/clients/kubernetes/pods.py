@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client
-from talos_stacks.masking import masked_line
+from talos_stacks.utilities.masking import masked_line
 
 Pod = Mapping[str, Any]
 

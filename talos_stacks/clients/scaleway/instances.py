@@ -25,7 +25,7 @@ class ServerType:
 
 
 @dataclass(frozen=True)
-class Server:
+class ScalewayInstance:
     """An existing Instance."""
 
     id: str
@@ -59,20 +59,20 @@ async def shortages(client: Client, zone: str) -> set[str]:
     return {name for name, entry in stock.items() if entry["availability"] == "shortage"}
 
 
-async def list_servers(client: Client, zone: str, project: str) -> list[Server]:
+async def list_servers(client: Client, zone: str, project: str) -> list[ScalewayInstance]:
     """Return a project's Instances in a zone."""
     servers = client.listed(f"/instance/v1/zones/{zone}/servers", "servers", project=project)
     return [_parse_server(server) async for server in servers]
 
 
-async def get_server(client: Client, zone: str, server_id: str) -> Server | None:
+async def get_server(client: Client, zone: str, server_id: str) -> ScalewayInstance | None:
     """Return an Instance, or None if it does not exist."""
     body = await _poll(client, f"/instance/v1/zones/{zone}/servers/{server_id}", lambda _: True)
     return _parse_server(body["server"]) if body else None
 
 
-def _parse_server(server: dict[str, Any]) -> Server:
-    return Server(
+def _parse_server(server: dict[str, Any]) -> ScalewayInstance:
+    return ScalewayInstance(
         server["id"],
         server["name"],
         tuple(server["tags"]),

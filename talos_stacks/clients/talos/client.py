@@ -41,7 +41,7 @@ from talos_stacks.clients.talos.models import (
     WipeMode,
 )
 from talos_stacks.machine_identity import MachineIdentity, Roster
-from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _SCHEMATIC, _MODULES = "schematic", "modules.dep"
 """Image layers that are not extensions: one holds the schematic ID, the other lists kernel modules."""

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from grpclib.const import Status
 
 from talos_stacks.machine_identity import MANUAL
-from talos_stacks.masking import mask
+from talos_stacks.utilities.masking import mask
 
 Code = Status  # gRPC status codes
 

@@ -1,9 +1,9 @@
 """Judge objects with the CEL expressions of a user's health check."""
 
-from talos_stacks.cel import Expression, ExpressionError, LimitError
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.health.workload.selection import CheckError, field_of
 from talos_stacks.health.workload.spec import Check
+from talos_stacks.utilities.cel import Expression, ExpressionError, LimitError
 
 
 class Expressions:

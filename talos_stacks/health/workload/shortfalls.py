@@ -29,8 +29,8 @@ from talos_stacks.clients.talos.models import Container
 from talos_stacks.findings import plural
 from talos_stacks.health.workload.baseline import Baseline, gather_few
 from talos_stacks.health.workload.counting import count_pods, is_long_running
-from talos_stacks.masking import masked_line
-from talos_stacks.once import Once
+from talos_stacks.utilities.masking import masked_line
+from talos_stacks.utilities.once import Once
 
 _MAX_MESSAGE = 200  # characters
 _MAX_SEARCHED = 250  # pods

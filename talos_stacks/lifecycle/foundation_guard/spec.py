@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire
+from talos_stacks.lifecycle.inputs import ResourceInputs, check_inputs, wire
 
 CLUSTER_TAG = "talos-stacks"
 """The tag that the guard searches for."""

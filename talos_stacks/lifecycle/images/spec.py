@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire
+from talos_stacks.lifecycle.inputs import ResourceInputs, check_inputs, wire
 
 LOCATION_KEYS = ("endpoint", "bucket", "key")
 """The properties that locate the file. The key identifies the image, so a new URL is only a new source for it."""

@@ -16,7 +16,7 @@ class UnknownServerError(CloudError):
         super().__init__(message, HTTPStatus.NOT_FOUND)
 
 
-class Server:
+class OpenStackServer:
     """An OpenStack server by ID. It must have the expected address, which guards against a wrong ID.
 
     Methods raise CloudError, UnknownServerError and OperationError.

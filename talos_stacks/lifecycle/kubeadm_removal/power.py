@@ -6,10 +6,10 @@ from talos_stacks import progress
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server, UnknownServerError
+from talos_stacks.lifecycle.kubeadm_removal.openstack_server import OpenStackServer, UnknownServerError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _PORTS = {2379: "etcd", KUBERNETES_API_PORT: "the API server", 10250: "the kubelet"}
 _CONNECT_TIMEOUT = 2.0  # seconds
@@ -28,7 +28,7 @@ class Power:
         self._node = node
         self._wait_options = wait_options
         session = cloud if removal.server else None
-        self._server = Server(session, removal.server, removal.machine.address) if session else None
+        self._server = OpenStackServer(session, removal.server, removal.machine.address) if session else None
         self._hint = _CLOUD_HINT.format(removal.server) if session else _manual_hint(removal)
         self.was_on = False
         """Whether any of its ports has ever accepted a connection from here."""

@@ -5,21 +5,21 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Self
 
+from talos_stacks.lifecycle.inputs import check_inputs, wire
 from talos_stacks.lifecycle.node.spec import (
     KubeadmMachine,
     NodeRef,
-    Task,
+    NodeTask,
     read_machine,
     write_machine,
 )
-from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
 
 BACK = "back"
 """The output that a refresh sets if the removed kubeadm machine is running again."""
 
 
 @dataclass(frozen=True)
-class KubeadmRemoval(Task):
+class KubeadmRemoval(NodeTask):
     """A kubeadm machine to remove.
 
     ``successor`` is its replacement, which joins before the removal, or afterwards if it has the same address.

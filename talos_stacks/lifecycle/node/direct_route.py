@@ -11,8 +11,8 @@ from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.clients.talos.route_search import is_unroutable
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import label
-from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _TIMEOUT = 3.0  # seconds
 _NEIGHBORS = 3

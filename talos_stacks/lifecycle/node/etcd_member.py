@@ -12,7 +12,7 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.identity import require_own_member
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.health.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.node.spec import Task
+from talos_stacks.lifecycle.node.spec import NodeTask
 
 _TRANSIENT = ("unhealthy cluster", "not enough started members", "no leader", "server stopped")
 """etcd removes no member shortly after a membership change or during an election, and the removed member may stop
@@ -23,7 +23,7 @@ _LEAVE_CONDITION = "etcd quorum to allow the node to leave etcd"
 class EtcdMembership:
     """The etcd membership of one control plane, according to all of them. Methods raise NotReady and TalosError."""
 
-    def __init__(self, task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> None:
+    def __init__(self, task: NodeTask, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._machine = task.machine
         self._control_planes = tuple(dict.fromkeys((*task.control_planes, task.machine)))
         self._client_pool = client_pool

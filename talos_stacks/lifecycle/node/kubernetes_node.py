@@ -46,7 +46,7 @@ from talos_stacks.lifecycle.node.annotations import (
     marker_in,
 )
 from talos_stacks.lifecycle.node.recovery_record import records_on
-from talos_stacks.lifecycle.node.spec import NodeRef, Task
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.program_report import ProgramReport, send
 
 T = TypeVar("T")
@@ -68,7 +68,7 @@ WORKLOAD_BACKOFF = Backoff(first=0.25, factor=1.2, longest=5.0)
 class MachineNode:
     """The Kubernetes Node of one machine. Methods raise NotReady, KubernetesError and OperationError."""
 
-    def __init__(self, task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> None:
+    def __init__(self, task: NodeTask, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._task = task
         self._client_pool = client_pool
         self._wait_options = wait_options

@@ -17,7 +17,7 @@ from talos_stacks.health.polling import Backoff, WaitOptions, label, poll_until
 from talos_stacks.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.once import Once
+from talos_stacks.utilities.once import Once
 
 CLIENT_ERRORS = (NotReady, KubernetesError, TalosError)
 _BACKOFF = Backoff(first=0.05, longest=0.25)

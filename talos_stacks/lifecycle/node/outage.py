@@ -44,7 +44,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.losses import find_kept_mounts
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
-from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState, Task
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
 from talos_stacks.program_report import ProgramReport, send
 
 Action = Callable[[], Awaitable[None]]
@@ -80,7 +80,7 @@ class NodeOutage:
 
     def __init__(
         self,
-        task: Task,
+        task: NodeTask,
         client_pool: ClientPool,
         wait_options: WaitOptions,
         *,

@@ -15,7 +15,7 @@ from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api, ready_api
 from talos_stacks.lifecycle.node.pod_probe import Connection, PodProbe
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.masking import masked_line
+from talos_stacks.utilities.masking import masked_line
 
 _WAITING_FOR = "the pod network"
 _UNCHECKED = "cannot check the pod network"

@@ -18,23 +18,27 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.drain import pods_to_evict
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable, has_talos
+from talos_stacks.findings import join_names
 from talos_stacks.health import etcd_alarms
 from talos_stacks.health.polling import WaitOptions, assume, label, retry_unknown, warn
 from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.health.workload.baseline import read_baselines
-from talos_stacks.health.workload.spec import WorkloadCheck, is_skipped
+from talos_stacks.health.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node import recovery_hints as hints
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.damage import Damage, Watch
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS
+from talos_stacks.lifecycle.node.open_records import describe_removal
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord
 from talos_stacks.lifecycle.node.recovery_rules import Change
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
 __all__ = ["Change", "RecoveryGate"]
+_MANUAL = f"{GUIDE}#if-an-application-does-not-come-back"
+_IF_SLOW = "if it is only slow to start, raise `rollout.workloadCheck.timeout`"
+_SKIP_HINT = f"to skip the check once, set {SKIP}=1 ({_MANUAL})"
 
 
 class RecoveryGate:
@@ -128,7 +132,7 @@ class RecoveryGate:
                 if change.is_control_plane and await etcd_alarms.active_alarms(client_pool, control_planes):
                     watch.is_suspended = True  # No pod can start until a control plane's change ends the alarm.
                 else:
-                    hint = partial(hints.before_node, machine.name, watch)
+                    hint = partial(_hint_before_node, machine.name, watch)
                     await self._damage.wait_for(client_pool, watch, hint, may_stop)
 
     async def record(self, machine: Addressable, change: Change, *, is_repair: bool = False) -> None:
@@ -184,7 +188,7 @@ class RecoveryGate:
             if not await is_left_to_others():
                 self._damage.remember(watch)  # No other node begins meanwhile, or this one might never see all pods.
                 try:
-                    await self._damage.wait_for(client_pool, watch, hints.after_node, is_left_to_others)
+                    await self._damage.wait_for(client_pool, watch, _hint_after_node, is_left_to_others)
                 except NotReady:
                     if not await is_left_to_others(may_still_start=False):
                         await self._damage.settle(client_pool, watch, has_failed=True)
@@ -216,7 +220,7 @@ class RecoveryGate:
         async with self._connect() as client_pool:
             for watch in self._settled_watches():
                 if watch.is_own and any(baseline.revision is not None for baseline in watch.record.baselines):
-                    await self._damage.wait_for(client_pool, watch, partial(hints.at_end, watch))
+                    await self._damage.wait_for(client_pool, watch, partial(_hint_at_end, watch))
 
     async def finish(self, names: Collection[str], members: Collection[str] | None = None) -> None:
         """Wait for everything that the named nodes lack, also from an interrupted run.
@@ -244,9 +248,9 @@ class RecoveryGate:
                 await self._damage.settle(client_pool, await self._damage.watch(client_pool, self._changing.pop(name)))
             for watch in list(self._damage.watches.values()):
                 if not watch.record.names.isdisjoint(names):
-                    await self._damage.wait_for(client_pool, watch, partial(hints.at_end, watch), is_excused)
+                    await self._damage.wait_for(client_pool, watch, partial(_hint_at_end, watch), is_excused)
                 if members is not None and watch.unmet:
-                    warn(self._wait_options.report, hints.describe_damage(watch.record, watch.unmet))
+                    warn(self._wait_options.report, _describe_damage(watch.record, watch.unmet))
 
     def _complete(self, machine: Addressable, *, has_later_step: bool = False) -> None:
         self._history.complete(machine.name, has_later_step=has_later_step)
@@ -339,8 +343,44 @@ class RecoveryGate:
         except KubernetesError as error:
             if not error.is_etcd_alarm:
                 problem = f"was not changed, because its workloads cannot be noted: {error}"
-                raise OperationError(f"{label(machine)}: {problem}; {hints.SKIP_HINT}") from error
+                raise OperationError(f"{label(machine)}: {problem}; {_SKIP_HINT}") from error
             self._warn(machine, "skipping the workload check, because etcd has an alarm")
 
     def _warn(self, machine: Addressable, message: str) -> None:
         warn(self._wait_options.report, f"{label(machine)}: {message}")
+
+
+def _hint_before_node(name: str, watch: Watch) -> str:
+    """Return the hint for a node that has waited in vain for the workloads of another."""
+    culprits = join_names(sorted(watch.stuck_on) or [watch.record.name], limit=3)
+    return (
+        f"{name} was not changed, because that could spread the damage; fix the cause or revert the last change of"
+        f" {culprits}, and run the command again; {_IF_SLOW}; {_describe_acceptance(watch.record)} first;"
+        f" if this change is the repair, set {SKIP}=1"
+    )
+
+
+def _hint_after_node() -> str:
+    """Return the hint for a node whose own workloads have not come back."""
+    return f"fix the cause or revert the change, and run the command again; {_IF_SLOW}; {_SKIP_HINT}"
+
+
+def _hint_at_end(watch: Watch) -> str:
+    """Return the hint at the end of an operation. A node that has left has no change to revert."""
+    record = watch.record
+    fix = "fix the cause or revert the change" if record.machine else "scale the workload down or make room for its pod"
+    if record.machine and watch.is_suspended:
+        fix = f"repair, hold or retire {record.machine.name}"
+    return f"{fix}, and run the command again; {_IF_SLOW}; {_describe_acceptance(record)} first ({_MANUAL})"
+
+
+def _describe_damage(record: RecoveryRecord, unmet: Unmet) -> str:
+    """Return the warning about a record that an update leaves behind."""
+    return (
+        f"{record.name}: a workload has not come back since its last change, so the next rollout waits for"
+        f" {unmet.waiting_for}; last seen: {unmet.seen}; {_describe_acceptance(record)}"
+    )
+
+
+def _describe_acceptance(record: RecoveryRecord) -> str:
+    return f"if you accept the loss, run {describe_removal(record.holder, record.key)}"

@@ -6,7 +6,7 @@ from types import NoneType
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
 from talos_stacks.health.workload.spec import HealthChecks
-from talos_stacks.lifecycle.provider.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
+from talos_stacks.lifecycle.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
@@ -107,7 +107,7 @@ class NodeInputs(ResourceInputs):
 
 
 @dataclass(frozen=True)
-class Task(NodeInputs):
+class NodeTask(NodeInputs):
     """The settings of an operation that takes a node down or removes it. Times are in seconds.
 
     Attributes:
@@ -127,7 +127,7 @@ class Task(NodeInputs):
 
 
 @dataclass(frozen=True)
-class Outage(Task):
+class Outage(NodeTask):
     """The settings of an operation after which the node comes back.
 
     ``accept_quorum_loss`` allows etcd to stop while one of two control planes is down. ``power_cycle`` reboots

@@ -6,7 +6,7 @@ from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
-from talos_stacks.lifecycle.node.spec import Outage, PriorState, Task
+from talos_stacks.lifecycle.node.spec import NodeTask, Outage, PriorState
 
 
 async def stage_and_reboot(task: Outage, configuration: str, credentials: Credentials, report: Report) -> PriorState:
@@ -31,7 +31,7 @@ async def stage_and_reboot(task: Outage, configuration: str, credentials: Creden
 
 
 async def uncordon_node(
-    task: Task, credentials: Credentials, wait_options: WaitOptions, *, is_starting: bool = False
+    task: NodeTask, credentials: Credentials, wait_options: WaitOptions, *, is_starting: bool = False
 ) -> bool:
     """Remove the cordon of this or an earlier update. Return False if it may still be there.
 

@@ -17,7 +17,7 @@ def possible_members(topology: Topology, deployed: Collection[str] | None) -> tu
 
 
 def task_fields(topology: Topology, node: Node | KubeadmNode, control_planes: ControlPlanes) -> dict[str, Any]:
-    """Return the fields of a ``Task``."""
+    """Return the fields of a ``NodeTask``."""
     rollout = topology.rollout
     return {
         "machine": NodeRef(node.name, str(node.address)),

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, Task
-from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
-from talos_stacks.lifecycle.provider.unknown import UNKNOWN
+from talos_stacks.lifecycle.inputs import check_inputs, wire
+from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, NodeTask
+from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.machine_identity import Roster
 
 REMOVED = "removed"
@@ -23,7 +23,7 @@ _MOVED_FROM = "movedFrom"
 
 
 @dataclass(frozen=True)
-class Membership(Task):
+class Membership(NodeTask):
     """A node and the settings for its removal.
 
     ``labels`` are the system partitions to wipe; without any, the whole system disk is wiped. With ``reboot`` the

@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspec
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.lifecycle.node.spec import Task, with_moved
+from talos_stacks.lifecycle.node.spec import NodeTask, with_moved
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machinery import ConfigError, parse_configuration
@@ -102,7 +102,7 @@ class EffectCheck:
 
     async def _inspect(self, client_pool: ClientPool, node: Node, config: str = "") -> Inspection:
         """Compare a node with ``config``, or else with its active config. A staged config is not due yet."""
-        task = Task(**task_fields(self._topology, node, self._control_planes))
+        task = NodeTask(**task_fields(self._topology, node, self._control_planes))
         async with self._slots:
             client = await client_pool.client(node)
             try:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
-from talos_stacks.lifecycle.rollout.steps import Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.topology import Node
 
 Action = Callable[["NodeOperation"], Awaitable[None]]
@@ -26,7 +26,7 @@ class NodeOperation:
     """Completes the change after the provider's part, if the node holds a slot."""
     config: str = ""
     """The machine config that the node gets, if any."""
-    shared: Mapping[StepKind, Step] = field(default_factory=dict)
+    shared: Mapping[StepKind, RolloutStep] = field(default_factory=dict)
     """The steps of the plan that the action and the follow-up take, because they share a drain."""
 
     change: NodeChange = field(default_factory=NodeChange)

@@ -19,7 +19,7 @@ from collections.abc import Container, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.program_report.differences import ClusterDifference, ConfigChange, NodeDifference
 
 
@@ -60,7 +60,7 @@ def plan_rollout(cluster: ClusterDifference, facts: UpdateFacts) -> RolloutPlan:
     return RolloutPlan(steps, RolloutOrder(tuple(cluster.groups), cluster.soak), held, cluster.evicts)
 
 
-def _steps_of(name: str, cluster: ClusterDifference, facts: UpdateFacts) -> list[Step]:
+def _steps_of(name: str, cluster: ClusterDifference, facts: UpdateFacts) -> list[RolloutStep]:
     node = cluster.nodes[name]
     if node.is_deployed and node.is_desired and node.has_data and name not in facts.replaced:
         changes = list(_changes(name, cluster, facts))
@@ -71,33 +71,35 @@ def _steps_of(name: str, cluster: ClusterDifference, facts: UpdateFacts) -> list
     if node.is_deployed:
         steps.append(_removal(node))
     if node.is_desired:
-        steps.append(Step(StepKind.JOIN))
+        steps.append(RolloutStep(StepKind.JOIN))
     return [step for step in steps if facts.includes(name, step.kind)]
 
 
-def _removal(node: NodeDifference) -> Step:
+def _removal(node: NodeDifference) -> RolloutStep:
     if node.is_kubeadm:
-        return Step(StepKind.KUBEADM_REMOVAL, drains=True, erases=True)
+        return RolloutStep(StepKind.KUBEADM_REMOVAL, drains=True, erases=True)
     erases = node.has_data and not node.is_renamed
-    return Step(StepKind.REMOVAL, drains=erases, erases=erases)
+    return RolloutStep(StepKind.REMOVAL, drains=erases, erases=erases)
 
 
-def _changes(name: str, cluster: ClusterDifference, facts: UpdateFacts) -> Iterator[Step]:
+def _changes(name: str, cluster: ClusterDifference, facts: UpdateFacts) -> Iterator[RolloutStep]:
     """Yield the steps of a node that stays."""
     node = cluster.nodes[name]
     if node.moves and facts.includes(name, StepKind.MOVE):
-        yield Step(StepKind.MOVE, drains=True, reboots=True, is_tried=cluster.tries_moves)
-        yield Step(StepKind.CONFIG)  # records the config, and closes the firewall to the old addresses
+        yield RolloutStep(StepKind.MOVE, drains=True, reboots=True, is_tried=cluster.tries_moves)
+        yield RolloutStep(StepKind.CONFIG)  # records the config, and closes the firewall to the old addresses
         return
 
     goes_down = facts.machines.get(name, False) or facts.grows(name)
     if goes_down or name in facts.machines:
-        yield Step(StepKind.MACHINE, drains=goes_down, reboots=goes_down)
+        yield RolloutStep(StepKind.MACHINE, drains=goes_down, reboots=goes_down)
 
     shares_drains = not facts.is_partial and not cluster.is_migration  # A migration has its own order.
     upgrades_talos = node.upgrades_talos and facts.includes(name, StepKind.UPGRADE)
     if upgrades_talos:
-        step = Step(StepKind.UPGRADE, drains=True, reboots=True, reboots_twice=node.boots_other_talos and not goes_down)
+        step = RolloutStep(
+            StepKind.UPGRADE, drains=True, reboots=True, reboots_twice=node.boots_other_talos and not goes_down
+        )
         yield _in_same_drain(step) if goes_down and shares_drains else step
 
     has_open_drain = shares_drains and (goes_down or upgrades_talos)
@@ -109,14 +111,14 @@ def _changes(name: str, cluster: ClusterDifference, facts: UpdateFacts) -> Itera
         late = None
 
     if upgrades_kubernetes:
-        yield Step(StepKind.KUBERNETES)
+        yield RolloutStep(StepKind.KUBERNETES)
     if late:  # Reverting a manual edit alone shares no drain.
         yield _config_step(late)
 
 
-def _in_same_drain(step: Step) -> Step:
+def _in_same_drain(step: RolloutStep) -> RolloutStep:
     return replace(step, drains=False, shares_drain=True)
 
 
-def _config_step(change: ConfigChange) -> Step:
-    return Step(StepKind.CONFIG, drains=change.reboots, reboots=change.reboots, is_tried=change.is_tried)
+def _config_step(change: ConfigChange) -> RolloutStep:
+    return RolloutStep(StepKind.CONFIG, drains=change.reboots, reboots=change.reboots, is_tried=change.is_tried)

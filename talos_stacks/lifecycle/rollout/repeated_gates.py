@@ -19,7 +19,7 @@ from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, describe_removal
-from talos_stacks.lifecycle.node.spec import NodeRef, Task
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.soak import Soak
@@ -98,7 +98,7 @@ class RepeatedGates:
         await effects.wait(*nodes)
         async with wait_options.client_pool(self._credentials) as client_pool:
             for node in nodes:
-                task = Task(**task_fields(self._topology, node, self._control_planes))
+                task = NodeTask(**task_fields(self._topology, node, self._control_planes))
                 await MachineNode(task, client_pool, wait_options).wait_for_workload()
         await LeaseGate(self._control_planes, self._credentials, wait_options).wait_for_unverified(nodes)
 

@@ -19,7 +19,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.recovery_gate import Change
-from talos_stacks.lifecycle.node.spec import Task, with_moved
+from talos_stacks.lifecycle.node.spec import NodeTask, with_moved
 from talos_stacks.lifecycle.node.staged_config import uncordon_node
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
@@ -332,5 +332,5 @@ class NodeRunner:
             message = f"{node.name}: may still be cordoned; the next successful update uncordons it"
             warn(self._wait_options.report, message)
 
-    def _task(self, node: Node) -> Task:
-        return Task(**task_fields(self._topology, node, self._control_planes))
+    def _task(self, node: Node) -> NodeTask:
+        return NodeTask(**task_fields(self._topology, node, self._control_planes))

@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records
-from talos_stacks.lifecycle.node.spec import NodeRef, Task, with_moved
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.topology import Topology
@@ -133,7 +133,7 @@ class Soak:
 
     def _node(self, client_pool: ClientPool, machine: Addressable, wait_options: WaitOptions) -> MachineNode:
         reference, members = NodeRef.of(machine), self._control_planes
-        task = Task(
+        task = NodeTask(
             reference, reference in members, members, wait_options.timeout, 0, False, health_checks=self._health_checks
         )
         return MachineNode(task, client_pool, wait_options)

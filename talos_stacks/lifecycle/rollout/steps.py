@@ -21,7 +21,7 @@ class StepKind(StrEnum):
 
 
 @dataclass(frozen=True)
-class Step:
+class RolloutStep:
     """One step of one node."""
 
     kind: StepKind
@@ -40,7 +40,7 @@ class Step:
 class RolloutPlan:
     """The steps of each node that an update changes, in the order of a healthy cluster."""
 
-    steps: Mapping[str, tuple[Step, ...]] = field(default_factory=dict)
+    steps: Mapping[str, tuple[RolloutStep, ...]] = field(default_factory=dict)
     order: RolloutOrder = field(default=RolloutOrder(()))
     held: Mapping[str, tuple[StepKind, ...]] = field(default_factory=dict)
     """The steps that each held node misses."""
@@ -51,7 +51,7 @@ class RolloutPlan:
         """Return the nodes that take a step of these kinds."""
         return self._nodes(lambda step: step.kind in kinds)
 
-    def sharing_drain(self, name: str, kind: StepKind) -> tuple[Step, ...]:
+    def sharing_drain(self, name: str, kind: StepKind) -> tuple[RolloutStep, ...]:
         """Return the steps that a node takes after this one, before it is uncordoned."""
         steps = self.steps.get(name, ())
         if not any(step.kind is kind and step.drains for step in steps):
@@ -86,5 +86,5 @@ class RolloutPlan:
         """The nodes whose local data the cluster loses."""
         return self._nodes(lambda step: step.erases)
 
-    def _nodes(self, has: Callable[[Step], bool]) -> tuple[str, ...]:
+    def _nodes(self, has: Callable[[RolloutStep], bool]) -> tuple[str, ...]:
         return tuple(name for name, steps in self.steps.items() if any(map(has, steps)))

@@ -20,8 +20,8 @@ from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _WAITING_FOR = "the cluster to be able to run pods"
 _RESUME = "then run `talos-stacks up` again"

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.lifecycle.provider.unknown import UNKNOWN
+from talos_stacks.lifecycle.unknown import UNKNOWN
 
 CA_KINDS = ("talos", "kubernetes")
 """The CAs that can be rotated, by their names in the stack file."""

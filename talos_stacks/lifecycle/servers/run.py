@@ -11,7 +11,7 @@ from typing import ParamSpec, TypeVar
 
 from talos_stacks import progress
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
-from talos_stacks.clients.redfish import LoginError, Redfish, RedfishError, Server
+from talos_stacks.clients.redfish import LoginError, Redfish, RedfishError, RedfishSystem
 from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import WrongMachineError, ignore_lost_connection
 from talos_stacks.clients.talos.hardware import read_system_disk
@@ -51,12 +51,12 @@ async def in_thread(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> 
     return await asyncio.get_running_loop().run_in_executor(_THREADS, partial(call, *args, **kwargs))
 
 
-async def identity_mismatch(server: Server, client: Client) -> str:
+async def identity_mismatch(server: RedfishSystem, client: Client) -> str:
     """Return why the server may not be the machine that the client reaches, or an empty string. Raises TalosError."""
     uuid, serial = await read_identity(client)
     if identifiers(server.uuid, server.serials) & identifiers(uuid, [serial]):
         return ""
-    reported = Server("", uuid, (serial,) if serial else (), is_off=False, boots_from_cd=False)
+    reported = RedfishSystem("", uuid, (serial,) if serial else (), is_off=False, boots_from_cd=False)
     return f"its BMC manages {server}, but Talos at its address reports {reported}"
 
 
@@ -318,7 +318,7 @@ class ServerControl:
             if mismatch := await identity_mismatch(server, client):
                 raise OperationError(f"{mismatch}; correct its address or bmc.url")
 
-    async def _reject_running_node(self, server: Server) -> None:
+    async def _reject_running_node(self, server: RedfishSystem) -> None:
         """A confirmation covers one node. It must not cut the power of another one, whose BMC was named by mistake.
 
         A silent node stops the power cut only while Kubernetes reports it as ready. Otherwise it causes a warning, or

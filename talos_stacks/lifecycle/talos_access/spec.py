@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from talos_stacks.lifecycle.inputs import ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, NodeRef
-from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire, wire_seconds
-from talos_stacks.lifecycle.provider.unknown import UNKNOWN
+from talos_stacks.lifecycle.unknown import UNKNOWN
 
 
 @dataclass(frozen=True)

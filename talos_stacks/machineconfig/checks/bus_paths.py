@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.sharing import once_per_object
-from talos_stacks.trees import children
+from talos_stacks.utilities.sharing import once_per_object
+from talos_stacks.utilities.trees import children
 
 _IN_FIELD = re.compile(r"^(.+/)$")
 _IN_EXPRESSION = re.compile(r"""\.bus_path\s*==\s*["']([^"']+/)["']""")

@@ -12,8 +12,8 @@ from talos_stacks.machineconfig.cilium.settings import CiliumSettings, Port
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet, address_span, network_span
 from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint
-from talos_stacks.sharing import once_per_object
 from talos_stacks.topology import Topology
+from talos_stacks.utilities.sharing import once_per_object
 
 MANUAL = "docs/reference/networking.md#cilium"
 _HOST_DNS = ("machine", "features", "hostDNS")

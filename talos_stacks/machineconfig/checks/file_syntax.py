@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
-from talos_stacks import limits
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.files import component_files
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -23,6 +22,7 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.pem import blocks_problem
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.releases.talos_features import reads_newer_toml
+from talos_stacks.utilities import limits
 
 CRI_PART = "/etc/cri/conf.d/20-customization.part"
 _NO_CRI = "containerd and the kubelet will not start"

@@ -16,10 +16,10 @@ from talos_stacks.machineconfig.firewall import (
 )
 from talos_stacks.machineconfig.ingress import FLANNEL_PORT
 from talos_stacks.machinery.values import get
-from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-from talos_stacks.sharing import once_per_object
 from talos_stacks.topology import Topology
 from talos_stacks.topology.workload_ports import NODE_PORTS, port_range
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.utilities.sharing import once_per_object
 
 NODE_PORTS_CHECK = "firewall-node-ports"
 _EPHEMERAL_PORTS = range(32768, 61000)

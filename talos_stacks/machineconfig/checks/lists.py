@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.structure import ListOf, MapOf, Scalar, Struct, Type
-from talos_stacks.sharing import once_per_object
+from talos_stacks.utilities.sharing import once_per_object
 
 _HINT = "set it in one place only: Talos appends lists"
 _IDENTITY_KEYS: dict[str, tuple[str, ...]] = {

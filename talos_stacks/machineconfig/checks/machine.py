@@ -12,9 +12,9 @@ from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.releases.talos_features import registers_worker_taints, uses_hostname_document, uses_uki_cmdline
-from talos_stacks.sharing import once_per_object
 from talos_stacks.topology import Topology
 from talos_stacks.topology.labels import worker_may_set
+from talos_stacks.utilities.sharing import once_per_object
 
 _HOSTNAME = ("machine", "network", "hostname")
 _REGISTER_WITH_FQDN = ("machine", "kubelet", "registerWithFQDN")

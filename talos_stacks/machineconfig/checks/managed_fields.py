@@ -22,8 +22,8 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.fields import mapping_at
 from talos_stacks.machinery.values import get
-from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.releases.versions import KUBELET_VARIANTS, ImageRef
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _KUBELET_IMAGE = ("machine", "kubelet", "image")
 _FORMER_FIELDS: dict[Path, tuple[str, ...]] = {

@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.contracts.conversion import Move
 from talos_stacks.machineconfig.contracts.link_conversion import is_unique_selector
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.link_settings import INTERFACES
-from talos_stacks.machineconfig.paths import all_at, leaves
+from talos_stacks.machineconfig.paths import all_at, is_within, leaves
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery.base import base_documents
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
@@ -44,15 +44,19 @@ def is_rejected(path: Path, contract: Contract) -> bool:
 
 
 def _replacing_kinds(path: Path, contract: Contract) -> list[str]:
-    return [*dict.fromkeys(kind for field, kind in _rejected_fields(contract) if path[: len(field)] == field)]
+    """Return the kinds of the documents that take the place of a field, each once."""
+    kinds = [kind for field, kind in _rejected_fields(contract) if is_within(path, field)]
+    return list(dict.fromkeys(kinds))
 
 
 @cache
 def _rejected_fields(contract: Contract) -> tuple[tuple[Path, str], ...]:
+    """Return each field that the contract rejects, with the kind of the document that replaces it."""
     documents = base_documents("controlplane", "any", "https://any", "", placeholder_bundle(), contract)
     fields = [(field, document.kind) for document in documents for field in conflicting_fields(document.kind)]
-    others = [(row.path, row.kind) for row in MOVED_FIELDS if row.rule and row.kind]
-    return (*fields, *(others if uses_documents(contract) else ()))
+    if uses_documents(contract):
+        fields += [(row.path, row.kind) for row in MOVED_FIELDS if row.rule and row.kind]
+    return tuple(fields)
 
 
 def manual_steps(
@@ -63,27 +67,36 @@ def manual_steps(
         return []
     steps = [*_lossy_fields(values, has_proxy=has_proxy)]
     for path, value in leaves(values):
-        is_moved = any(path[: len(move.source)] == move.source for move in moves)
+        is_moved = any(is_within(path, move.source) for move in moves)
         if is_moved or PATCH in path or value in (None, {}, []):
             continue
         kinds = _replacing_kinds(path, contract)
-        if field := next((field for field in _REPLACEMENTS if path[: len(field)] == field), None):
-            steps.append(ManualStep(field, _REPLACEMENTS[field], is_required=bool(kinds)))
+        known_field = next((field for field in _REPLACEMENTS if is_within(path, field)), None)
+        if known_field:
+            steps.append(ManualStep(known_field, _REPLACEMENTS[known_field], is_required=bool(kinds)))
         elif kinds:
             steps.append(ManualStep(path[:3], f"a key in a {join_names(kinds, conjunction='or')}"))
-    return [*dict.fromkeys(steps)]
+    return list(dict.fromkeys(steps))
 
 
 def _lossy_fields(values: Mapping[str, Any], *, has_proxy: bool) -> Iterator[ManualStep]:
-    for component in ("apiServer", "proxy") if has_proxy else ("apiServer",):
-        for path, _ in all_at(values, "cluster", component, "extraArgs", "*"):
-            for prefix, replacement in MOVED_FLAGS[component].items():
-                if str(path[-1]).startswith(prefix) and path[-1] != PATCH:
-                    yield ManualStep(path, replacement)
-                    break
+    """Yield the fields that would lose their effect in a conversion."""
+    yield from _moved_flags(values, "apiServer")
+    if has_proxy:
+        yield from _moved_flags(values, "proxy")
     if get(values, *WIPE) is True:  # a patch that sets it also resets the selector
         yield ManualStep(WIPE, _REPLACEMENTS[WIPE])
-    for steps in (("deviceSelector",), ("bond", "deviceSelectors", "*")):
-        for path, selector in all_at(values, *INTERFACES, "*", *steps):
-            if not is_unique_selector(selector):
-                yield ManualStep(path, _ALIAS)
+    link_selectors = all_at(values, *INTERFACES, "*", "deviceSelector")
+    bond_selectors = all_at(values, *INTERFACES, "*", "bond", "deviceSelectors", "*")
+    for path, selector in (*link_selectors, *bond_selectors):
+        if not is_unique_selector(selector):
+            yield ManualStep(path, _ALIAS)
+
+
+def _moved_flags(values: Mapping[str, Any], component: str) -> Iterator[ManualStep]:
+    """Yield the ``extraArgs`` of a component that something else replaces."""
+    for path, _ in all_at(values, "cluster", component, "extraArgs", "*"):
+        flag = str(path[-1])
+        replacements = [text for prefix, text in MOVED_FLAGS[component].items() if flag.startswith(prefix)]
+        if replacements and flag != PATCH:
+            yield ManualStep(path, replacements[0])

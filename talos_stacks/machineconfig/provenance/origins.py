@@ -27,7 +27,7 @@ from talos_stacks.machinery.patches import apply_patches_shared, read_patch
 from talos_stacks.machinery.sections import encode_document, split_sections
 from talos_stacks.machinery.structure import Release, is_named
 from talos_stacks.machinery.yaml.load import MappingNode, SequenceNode, compose, line
-from talos_stacks.sharing import once_per_object
+from talos_stacks.utilities.sharing import once_per_object
 
 _Id = tuple[str, str]
 _NO_ORIGINS: Mapping[Path, Origin] = {}

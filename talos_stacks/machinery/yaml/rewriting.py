@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.editing import comments_of, dump_commented, expand_aliases, remove_value, set_value
-from talos_stacks.trees import children
+from talos_stacks.utilities.trees import children
 
 _REMOVED = object()
 

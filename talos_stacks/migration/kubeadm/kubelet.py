@@ -14,7 +14,7 @@ from talos_stacks.migration.kubeadm.conversion_report import NODES, POD_DEFAULTS
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_subnet
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 _KUBEADM_DEFAULTS: Mapping[str, Any] = {
     "healthzBindAddress": "127.0.0.1",

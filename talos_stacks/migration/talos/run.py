@@ -35,8 +35,8 @@ from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waive
 from talos_stacks.migration.talos.warnings import copied_files, copied_manifests, excluded_nodes, import_warnings
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology, load
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 
 @dataclass(frozen=True)

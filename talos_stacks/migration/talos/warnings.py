@@ -9,7 +9,7 @@ from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.releases.versions import ImageRef
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 _FILE_KEYS = ("path", "mountPath")
 

@@ -26,7 +26,7 @@ from werkzeug.serving import make_server
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.image_factory.images import read_label
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import Machine, Simulation
+from talos_stacks.simulator.machine import SimulatedMachine, Simulation
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.simulator.run import Run
 
@@ -86,17 +86,17 @@ class Systems(AbstractSystemsDriver):  # type: ignore[misc]
         machine = self._act(identity, "insert" if boot_image else "eject")
         machine.cd = machine.iso_entry(label["version"], label["schematic"]) if label else None
 
-    def _act(self, identity: str, action: str) -> Machine:
+    def _act(self, identity: str, action: str) -> SimulatedMachine:
         """Write an action to the journal, and return its machine."""
         machine = self._machine(identity)
         self._loop.call_soon_threadsafe(partial(machine.record, JournalEvent.BMC_ACTION, what=action))
         return machine
 
-    def _machine(self, identity: str) -> Machine:
+    def _machine(self, identity: str) -> SimulatedMachine:
         async def find() -> object:
             return self._simulation.find(identity)
 
-        if isinstance(machine := self._call(find()), Machine):
+        if isinstance(machine := self._call(find()), SimulatedMachine):
             return machine
         raise error.NotFound(f"the lab has no machine {identity}")
 

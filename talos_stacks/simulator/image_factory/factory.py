@@ -167,7 +167,7 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(content)
 
 
-class Server(ThreadingHTTPServer):
+class FactoryServer(ThreadingHTTPServer):
     """A threaded HTTP server."""
 
     daemon_threads = True
@@ -178,9 +178,9 @@ class Server(ThreadingHTTPServer):
             logging.getLogger(__name__).error("a request to the Image Factory failed", exc_info=error)
 
 
-def serve(factory: Factory, host: str, port: int, certificate: Path | None) -> Server:
+def serve(factory: Factory, host: str, port: int, certificate: Path | None) -> FactoryServer:
     """Start serving in background threads, with TLS if there is a certificate. Close the server to stop."""
-    server = Server((host, port), partial(Handler, factory))
+    server = FactoryServer((host, port), partial(Handler, factory))
     if certificate:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificate)

@@ -58,7 +58,7 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     write_language_host(run.bin, pulumi)
     if not shutil.which("pulumi-resource-pulumi-python"):
         write_script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])
-    write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.lifecycle.provider"])
+    write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.lifecycle_provider"])
     for name in FAKE_PROVIDERS:
         if not uses_real_plugins() or name in PLATFORM_PROVIDERS:
             write_script(

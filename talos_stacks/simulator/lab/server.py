@@ -24,7 +24,7 @@ from talos_stacks.simulator.lab.storage_layout import LayoutReader
 from talos_stacks.simulator.lab.targets import TargetInvariants
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import read_disk
-from talos_stacks.simulator.machine.machine import Machine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
@@ -79,7 +79,7 @@ class Simulator:
             raise ValueError(
                 f"address {hardware['address']} is in use by machine {kubeadm_machine.name}; power it off first"
             )
-        machine = Machine(read_hardware(hardware), self._simulation)
+        machine = SimulatedMachine(read_hardware(hardware), self._simulation)
         if power and (machine.hardware.preinstalled or machine.hardware.boot_media):
             await machine.power_on()
         return machine.describe()
@@ -130,17 +130,17 @@ class Simulator:
 
     async def set_disks(self, machine: str, disks: list[dict[str, Any]]) -> None:
         """Attach, resize and detach the disks of a VM, if it has a machine."""
-        if isinstance(target := self._simulation.find(machine), Machine):
+        if isinstance(target := self._simulation.find(machine), SimulatedMachine):
             target.set_disks([*map(read_disk, disks)])
 
     async def set_address(self, machine: str, address: str) -> None:
         """Change the address in the cloud-init drive of a VM, if it has a machine."""
-        if isinstance(target := self._simulation.find(machine), Machine):
+        if isinstance(target := self._simulation.find(machine), SimulatedMachine):
             target.set_address(address)
 
     async def set_user_data(self, machine: str, text: str) -> None:
         """Change the user data of an Instance, if it has a machine."""
-        if isinstance(target := self._simulation.find(machine), Machine):
+        if isinstance(target := self._simulation.find(machine), SimulatedMachine):
             target.set_user_data(text)
 
     async def join(self, machine: str) -> dict[str, Any]:

@@ -14,6 +14,6 @@ Each layer imports only from those below it:
 from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware, HardwareError
-from talos_stacks.simulator.machine.machine import Machine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 
-__all__ = ["Disk", "Hardware", "HardwareError", "Machine", "Simulation"]
+__all__ = ["Disk", "Hardware", "HardwareError", "SimulatedMachine", "Simulation"]

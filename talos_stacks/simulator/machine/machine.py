@@ -22,7 +22,7 @@ from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHU
 from talos_stacks.simulator.machine.system_disk import BootEntry
 
 
-class Machine(MachineState):
+class SimulatedMachine(MachineState):
     """A Talos machine. While it is powered on, it runs one boot session after another."""
 
     def __init__(self, hardware: Hardware, simulation: Simulation) -> None:

@@ -19,7 +19,7 @@ from talos_stacks.simulator.machine.wiring import Wiring
 
 
 class MachineState(PoweredMachine):
-    """The part of a machine that a boot session reads and writes. ``Machine`` adds the boot loop."""
+    """The part of a machine that a boot session reads and writes. ``SimulatedMachine`` adds the boot loop."""
 
     def __init__(self, hardware: Hardware, simulation: Simulation) -> None:
         super().__init__(hardware.name, simulation)

@@ -7,13 +7,12 @@ import time
 from dataclasses import dataclass, replace
 from shlex import quote
 
-from talos_stacks import terminal_clock
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.findings import join_names
 from talos_stacks.internal_variables import LAB_PREFIX
 from talos_stacks.machinery.values import get
-from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.erasure_text import Descriptions
+from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.erasure.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.processes import wait_until
@@ -35,6 +34,7 @@ from talos_stacks.simulator.rehearsal.starting_point import RunningLab, Starting
 from talos_stacks.simulator.rehearsal.update import deploy
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
+from talos_stacks.utilities import terminal_clock
 
 _SETTLE_TIMEOUT = 30.0  # seconds
 _EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from talos_stacks.cli.deployed.update import UpdateResult, run_update
 from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.pulumi_cli.erasure_text import Descriptions
-from talos_stacks.pulumi_cli.hints import address_hints
+from talos_stacks.pulumi_cli.console.hints import address_hints
+from talos_stacks.pulumi_cli.erasure.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent

@@ -14,7 +14,7 @@ from talos_stacks.topology.key_tree import EXTENDS
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError, StackFileError, decode_text, yaml_errors
 from talos_stacks.topology.stackfile.values import KEYS, PARTS, Reader, is_encrypted
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 MAX_FILES = 32
 MAX_LEVELS = 8

@@ -11,7 +11,7 @@ from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.layers import FileReader, Layer, read_layers
 from talos_stacks.topology.stackfile.origins import ValueOrigins
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 _UNSET = object()
 

@@ -8,9 +8,9 @@ import psutil
 from pulumi.provider.experimental.property_value import PropertyValue
 
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.provider.plugin import Plugin
-from talos_stacks.lifecycle.provider.resources import RESOURCES
-from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
+from talos_stacks.lifecycle_provider.plugin import Plugin
+from talos_stacks.lifecycle_provider.resources import RESOURCES
+from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
 from talos_stacks.pulumi_cli import invocation
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.cli.destroy.support import CLUSTER, DESTROY

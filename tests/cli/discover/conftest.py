@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.cli.commands.discover.scan import Scan
 
 
@@ -18,9 +18,9 @@ def no_terminal(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 
 
 @pytest.fixture
-def booted(monkeypatch: pytest.MonkeyPatch) -> list[Machine]:
+def booted(monkeypatch: pytest.MonkeyPatch) -> list[DiscoveredMachine]:
     """The machines that a scan finds. Nothing is contacted."""
-    machines: list[Machine] = []
+    machines: list[DiscoveredMachine] = []
     for module in ("discover", "new.discovery"):
         monkeypatch.setattr(
             f"talos_stacks.cli.commands.{module}.scan",

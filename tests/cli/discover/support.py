@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec
 from talos_stacks.clients.talos.hardware import Disk, Hardware, Link
 from talos_stacks.clients.talos.system import System
@@ -57,7 +57,7 @@ def machine(
     system_disk: str = "",
     is_configured: bool = False,
     **system: Any,
-) -> Machine:
+) -> DiscoveredMachine:
     """Return a machine. By default, it has one disk, and its address is on the second of two ports."""
     ports = {f"eno{number}": Link(index=number, type=1, bus_path=f"0000:0{number}:00.0") for number in (1, 2)}
     hardware = Hardware(
@@ -65,7 +65,9 @@ def machine(
     )
     assigned = {(link, f"{NET}.{last}/24") for link, last in (addresses or {"eno2": octet}).items()}
     values = {"architecture": "amd64", "model": "PowerEdge R640", **system}
-    return Machine(f"{NET}.{octet}", is_configured, System(TALOS, **values), hardware, assigned, {("", f"{NET}.254")})
+    return DiscoveredMachine(
+        f"{NET}.{octet}", is_configured, System(TALOS, **values), hardware, assigned, {("", f"{NET}.254")}
+    )
 
 
 def write_project(folder: Path, text: str, network: str = NET) -> Path:

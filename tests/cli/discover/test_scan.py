@@ -11,7 +11,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.inspection.fit import check_fit
 from talos_stacks.simulator import stackfile
 from talos_stacks.simulator.lab.hardware import read_hardware
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.topology import load
 from tests.cli.discover.support import CONTROL_PLANE, HEAD, Keyboard, cluster_in, head, write_project
 from tests.cli.states import deployed_state
@@ -47,7 +47,7 @@ async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path
     await original.power_off()
     lab.simulation.machines.clear()
     (description,) = stackfile.read("office", path.parent).hardware()
-    copy = Machine(read_hardware(json.loads(json.dumps(description))), lab.simulation)
+    copy = SimulatedMachine(read_hardware(json.loads(json.dumps(description))), lab.simulation)
     await copy.power_on()
     await until(lambda: copy.session and copy.session.stage == "maintenance", "the copy in maintenance mode")
     _, out, _ = await asyncio.to_thread(run, "discover", "--project", "project", "--output", "json")

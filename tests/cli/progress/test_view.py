@@ -19,9 +19,9 @@ from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.progress import activity, importing, still_waiting
-from talos_stacks.pulumi_cli.wrapping import wrap
+from talos_stacks.pulumi_cli.console.wrapping import wrap
 from talos_stacks.pulumi_state import tokens
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()
@@ -210,7 +210,9 @@ def test_only_a_terminal_gets_wrapped_lines_and_commands_stay_whole(monkeypatch:
 
 def test_summary_names_the_queued_nodes_of_the_plan_in_its_order() -> None:
     names = ["t-controlplane-01", "t-controlplane-03", "t-controlplane-02", "t-worker-02", "t-worker-01"]
-    plan = RolloutPlan(dict.fromkeys(names, (Step(StepKind.UPGRADE),)) | {"old": (Step(StepKind.REMOVAL),)})
+    plan = RolloutPlan(
+        dict.fromkeys(names, (RolloutStep(StepKind.UPGRADE),)) | {"old": (RolloutStep(StepKind.REMOVAL),)}
+    )
     with follow(io.BytesIO(EVENTS), "==> title", plan=plan) as view:
         pass
     assert "  held          w9: not changed" in summary.lines("t", UpdateResult(0), 1, Path("log"), "up", ["w9"])
@@ -223,7 +225,7 @@ def test_summary_names_the_queued_nodes_of_the_plan_in_its_order() -> None:
 
 
 def test_kubernetes_upgrade_finishes_that_step_of_every_node() -> None:
-    progress = Progress(RolloutPlan({"w1": tuple(map(Step, StepKind))}))
+    progress = Progress(RolloutPlan({"w1": tuple(map(RolloutStep, StepKind))}))
     step = {"metadata": STEP["metadata"] | {"urn": URN.replace(tokens.RELEASE, tokens.KUBERNETES)}}
     before = set(progress.rows["w1"].queued)
     for event in ({"resourcePreEvent": step}, {"resOutputsEvent": step}):

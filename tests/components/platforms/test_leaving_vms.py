@@ -11,9 +11,9 @@ from pulumi.provider.experimental.provider import DeleteRequest, InvokeRequest
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
 from talos_stacks.deployed.leaving_vms import GUARD_VMS, LeavingVms
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.provider.log import EngineLog
-from talos_stacks.lifecycle.provider.plugin import Plugin
-from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
+from talos_stacks.lifecycle_provider.log import EngineLog
+from talos_stacks.lifecycle_provider.plugin import Plugin
+from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import Mocks

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
-from talos_stacks.components.nodes.openstack import lost_devices as openstack
+from talos_stacks.components.nodes.openstack import queries as openstack
 from talos_stacks.components.nodes.proxmox import lost_devices as proxmox
 
 from talos_stacks.clients.proxmox_vm import ObservedVm

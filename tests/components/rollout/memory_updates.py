@@ -35,7 +35,7 @@ from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import BegunUpdate
 from tests.components.changes.support import PLATFORM, errors, notes

@@ -2,7 +2,7 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.update.rotation_preflight import require_rotatable_nodes
+from talos_stacks.components.update.checks import require_rotatable_nodes
 
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.rotation.spec import KINDS

@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, settle, zoned_topology
 
 CP1, CP2, CP3 = CONTROL_PLANES
@@ -34,7 +34,7 @@ class Update:
         self.state = DeployedState(dict.fromkeys(existing, AppliedConfig("", "", "")))
         credentials = pulumi.Output.from_input(CREDENTIALS)
         self.rollout = Rollout(self.topology, {}, credentials, state=self.state, probe=probe, deadline=self.deadline)
-        steps = {name: (Step(kind),) for name, kind in (plan or {}).items()}
+        steps = {name: (RolloutStep(kind),) for name, kind in (plan or {}).items()}
         self.rollout.planner.plan = AsyncMock(return_value=RolloutPlan(steps))
         self.rollout.planner.changes_kubernetes = AsyncMock(return_value=False)
         self.changed = []

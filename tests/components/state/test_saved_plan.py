@@ -10,7 +10,7 @@ from talos_stacks.components.state.previous import PreviousState
 from talos_stacks.components.state.saved_plan import is_allowed_by_plan, planned_release, reject_used_plan
 
 from talos_stacks.pulumi_cli.invocation import Invocation
-from talos_stacks.pulumi_cli.plan_origin import PlanOrigin
+from talos_stacks.pulumi_cli.saved_plans.plan_origin import PlanOrigin
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.release import WRITTEN_BY
 from tests.components.mocked import requests

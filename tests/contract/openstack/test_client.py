@@ -21,7 +21,7 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
-from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
+from talos_stacks.lifecycle.kubeadm_removal.openstack_server import OpenStackServer
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos.polls import ONE_POLL
 from tests.contract.openstack.recordings import NAMES, Call, is_login, load, replay, response_of
@@ -39,11 +39,11 @@ ACTIVE = "returned 'the server is ACTIVE'"
 
 
 async def show(session: Session, case: "Case") -> str:
-    return await Server(session, *case.server).running_evidence()
+    return await OpenStackServer(session, *case.server).running_evidence()
 
 
 async def stop(session: Session, case: "Case") -> None:
-    await Server(session, *case.server).stop()
+    await OpenStackServer(session, *case.server).stop()
 
 
 async def stop_and_wait(session: Session, case: "Case") -> str:

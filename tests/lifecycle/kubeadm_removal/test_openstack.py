@@ -11,7 +11,7 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
-from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
+from talos_stacks.lifecycle.kubeadm_removal.openstack_server import OpenStackServer
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.advice.reading import named_in
@@ -24,8 +24,8 @@ pytestmark = pytest.mark.usefixtures("virtual_clock")
 ID, PORT = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (1, 5))
 
 
-def server_of(config: str, identity: str = ID, address: str = ADDRESS) -> Server:
-    return Server(Session(Cloud.of(config)), identity, address)
+def server_of(config: str, identity: str = ID, address: str = ADDRESS) -> OpenStackServer:
+    return OpenStackServer(Session(Cloud.of(config)), identity, address)
 
 
 def network_of(config: str, server: str = ID, backoff: Backoff | None = None) -> ServerNetwork:
@@ -88,7 +88,7 @@ async def test_server_without_a_port_is_accepted_only_if_it_is_off():
 async def test_server_in_error_does_not_count_as_powered_off():
     server = {"status": "ERROR", "addresses": {"private": [{"addr": ADDRESS}]}, "fault": {"message": "libvirtError"}}
     session = Mock(Session, server=AsyncMock(return_value=server))
-    assert "libvirtError" in await Server(session, ID, ADDRESS).running_evidence()
+    assert "libvirtError" in await OpenStackServer(session, ID, ADDRESS).running_evidence()
 
 
 async def test_server_with_another_address_is_not_stopped() -> None:

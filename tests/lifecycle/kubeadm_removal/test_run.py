@@ -26,10 +26,10 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.machinery import client_certificate
 from tests.docs.outputs import assert_documented
 from tests.lifecycle.kubeadm_removal.fake_openstack import cloud

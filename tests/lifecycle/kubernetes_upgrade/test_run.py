@@ -19,10 +19,10 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import request_pause
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
+from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES
 from tests.documents import document
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, PLANES, KubernetesUpgrade, api

@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner, PruneResult
 from talos_stacks.lifecycle.manifests.spec import changed, failures
-from talos_stacks.lifecycle.provider.unknown import UNKNOWN
+from talos_stacks.lifecycle.unknown import UNKNOWN
 from tests.clients.kubernetes.store import Json, Store
 
 MAPS = "/api/v1/namespaces/default/configmaps"

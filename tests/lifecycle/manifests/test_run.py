@@ -25,10 +25,10 @@ from talos_stacks.lifecycle.manifests.spec import INVENTORIED, BootstrapManifest
 from talos_stacks.lifecycle.manifests.survey import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.provider import refresh
-from talos_stacks.lifecycle.provider.resources.base import Call
-from talos_stacks.lifecycle.provider.resources.bootstrap_manifests import BootstrapManifestsResource
-from talos_stacks.lifecycle.provider.resources.manifests import ManifestsResource
+from talos_stacks.lifecycle_provider import refresh
+from talos_stacks.lifecycle_provider.resources.base import Call
+from talos_stacks.lifecycle_provider.resources.bootstrap_manifests import BootstrapManifestsResource
+from talos_stacks.lifecycle_provider.resources.manifests import ManifestsResource
 from tests.clients.kubernetes.store import Json, Store
 from tests.docs.outputs import assert_documented
 
@@ -121,7 +121,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.FAST_BACKOFF", one_poll)
     monkeypatch.setattr(ClientPool, "client", client)
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.ready_api", api)
-    monkeypatch.setattr("talos_stacks.lifecycle.provider.refresh.ready_api", api)
+    monkeypatch.setattr("talos_stacks.lifecycle_provider.refresh.ready_api", api)
     monkeypatch.setattr("talos_stacks.lifecycle.manifests.survey.ready_api", api)
     return fake
 

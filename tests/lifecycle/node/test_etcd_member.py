@@ -6,8 +6,8 @@ import pytest
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-from talos_stacks.lifecycle.node.spec import Task
-from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.lifecycle.node.spec import NodeTask
+from talos_stacks.utilities.ports import TALOS_API_PORT
 from tests.memory_cluster.errors import NotSentError, RpcError
 
 REMOVE = "EtcdRemoveMemberByID"
@@ -16,7 +16,7 @@ BUSY = RpcError(Code.UNKNOWN, "etcdserver: unhealthy cluster")
 
 async def call(method, memory, name="cp1", **fields):
     async with memory.client_pool() as client_pool:
-        task = memory.task(Task, name, **fields)
+        task = memory.task(NodeTask, name, **fields)
         return await method(EtcdMembership(task, client_pool, memory.wait_options(timeout=1)))
 
 

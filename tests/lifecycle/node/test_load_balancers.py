@@ -8,7 +8,7 @@ from talos_stacks.clients.talos import Code
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from talos_stacks.lifecycle.node.load_balancers import EXCLUDED
-from talos_stacks.lifecycle.node.spec import Task
+from talos_stacks.lifecycle.node.spec import NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from tests.components.rollout.support import lab_topology
 from tests.lifecycle.node.hooks import NEEDS_REBOOT, begin_apply, deploy
@@ -229,11 +229,11 @@ async def test_rejected_label_is_a_warning(cloud):
 @pytest.mark.parametrize("seconds", [0, 5])
 async def test_stack_file_sets_the_delay(cloud, seconds):
     topology = lab_topology(rollout={"drain": {"loadBalancerDelay": seconds}})
-    stored = Task(**task_fields(topology, topology.nodes[0], ())).properties()
-    assert await drain(cloud, load_balancer_delay=Task.of(stored).load_balancer_delay) == seconds
+    stored = NodeTask(**task_fields(topology, topology.nodes[0], ())).properties()
+    assert await drain(cloud, load_balancer_delay=NodeTask.of(stored).load_balancer_delay) == seconds
     assert bool(label_of(cloud)) is bool(seconds)
 
 
 def test_default_delay_is_not_stored():
     topology = lab_topology()
-    assert "loadBalancerDelay" not in Task(**task_fields(topology, topology.nodes[0], ())).properties()
+    assert "loadBalancerDelay" not in NodeTask(**task_fields(topology, topology.nodes[0], ())).properties()

@@ -10,7 +10,7 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.run import remove_old_name
-from talos_stacks.lifecycle.provider import refresh
+from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.services.etcd import Etcd
 from tests.lifecycle.node_removal.support import Removal

@@ -10,8 +10,8 @@ from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import Backoff
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.provider.resources.base import Call, Values
-from talos_stacks.lifecycle.provider.resources.talos_access import TalosAccessResource
+from talos_stacks.lifecycle_provider.resources.base import Call, Values
+from talos_stacks.lifecycle_provider.resources.talos_access import TalosAccessResource
 from tests.clients.kubernetes.store import Store
 
 NAMESPACE = "/api/v1/namespaces/talos-access"

@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.releases.compatibility import DEFAULT_TALOS
-from talos_stacks.simulator.machine import Machine as Simulated
+from talos_stacks.simulator.machine import SimulatedMachine
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, cancel_when
 from tests.simulator.machine.patches import SCHEMATIC, installer
@@ -31,7 +31,7 @@ class TalosUpgrade:
     def __init__(self, lab: Lab, name: str, *control_planes: str, **settings: object) -> None:
         self.lab = lab
         control_planes = control_planes or PLANES
-        self.machine: Simulated = lab.named(name)
+        self.machine: SimulatedMachine = lab.named(name)
         self.version = f"{contract_of(lab.talos)}.{next(_patches)}"
         self.messages: list[str] = []
         self.since = len(lab.journal.entries)

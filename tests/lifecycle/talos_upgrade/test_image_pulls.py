@@ -10,7 +10,7 @@ from talos_stacks.health.polling import WaitOptions, poll_until, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import reboot
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
 from tests.lifecycle.kubernetes_upgrade.support import KubernetesUpgrade
 from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
@@ -21,7 +21,7 @@ from tests.simulator.machine.lab import Lab
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
 
-def collect_images(machine: Machine) -> None:
+def collect_images(machine: SimulatedMachine) -> None:
     """Delete the images that Talos deletes after an hour."""
     assert machine.session
     collector = ImageCollector(machine.session)

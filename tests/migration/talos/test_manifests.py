@@ -192,7 +192,7 @@ def test_import_writes_nothing_if_the_secrets_exceed_the_size_limit(project, cap
 
 
 def test_advice_for_a_large_manifest_that_the_source_encrypts_names_the_option(project, monkeypatch):
-    monkeypatch.setattr("talos_stacks.limits.CONFIG_BYTES", 1024)
+    monkeypatch.setattr("talos_stacks.utilities.limits.CONFIG_BYTES", 1024)
     text = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * 10_000}}}\n")
     imported = import_example(with_manifest(text), project.folder.parent / "other", {"cni.sops.yaml": text}).result
     with pytest.raises(CliError, match=r"pass --plaintext 'cni\.sops\.yaml'"):

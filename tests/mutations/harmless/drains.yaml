@@ -5,7 +5,7 @@ equivalent:
     'prepare_upgrade always running.contract < talos': A patch release or a downgrade has no version changes, so prepare_new_version returns before any call.
     'prepare_upgrade Lt_LtE running.contract < talos': There are no version changes within one minor version, so prepare_new_version returns before any call.
   talos_stacks/lifecycle/node/outage.py:
-    '_wait_for_quorum always isinstance(self._task, Outage)': It narrows the type. Only removals pass a plain Task, and they never reach this branch.
+    '_wait_for_quorum always isinstance(self._task, Outage)': It narrows the type. Only removals pass a plain NodeTask, and they never reach this branch.
 wording:
   talos_stacks/lifecycle/node/reboot.py:
     'shut_down always running': It chooses the text of the last observation in the same wait.

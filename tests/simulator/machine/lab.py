@@ -35,7 +35,7 @@ from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
 from talos_stacks.simulator.journal import Journal
-from talos_stacks.simulator.machine import Hardware, Machine, Simulation
+from talos_stacks.simulator.machine import Hardware, SimulatedMachine, Simulation
 from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
@@ -128,15 +128,15 @@ class Lab:
         self.vip = f"{self.network}.5"
         self.use(DEFAULT)
 
-    async def machine(self, name: str, octet: int, **hardware: Any) -> Machine:
+    async def machine(self, name: str, octet: int, **hardware: Any) -> SimulatedMachine:
         """Create a machine and power it on."""
         hardware.setdefault("talos_version", self.talos)
         raw = {"uuid": f"uuid-{name}", "name": name, "address": f"{self.network}.{octet}", **hardware}
-        machine = Machine(Hardware.read(raw), self.simulation)
+        machine = SimulatedMachine(Hardware.read(raw), self.simulation)
         await machine.power_on()
         return machine
 
-    async def in_maintenance(self, name: str, octet: int, **hardware: Any) -> Machine:
+    async def in_maintenance(self, name: str, octet: int, **hardware: Any) -> SimulatedMachine:
         """Create a machine and wait until it is in maintenance mode."""
         machine = await self.machine(name, octet, **hardware)
         await until(lambda: machine.session and machine.session.stage == "maintenance", f"{name} in maintenance")
@@ -197,13 +197,13 @@ class Lab:
         key = pair.key.replace("ED25519 PRIVATE KEY", "PRIVATE KEY")
         return client_context(self.secrets.os.crt.encode(), CertKeyPair(pair.crt.encode(), key.encode()), h2=True)
 
-    async def call(self, machine: Machine, method: str, request: Any = None, **options: Any) -> Any:
+    async def call(self, machine: SimulatedMachine, method: str, request: Any = None, **options: Any) -> Any:
         """Make a call and return its first response. ``options`` are the keyword arguments of ``stream``."""
         return (await self.stream(machine, method, request, **options))[0]
 
     async def stream(
         self,
-        machine: Machine,
+        machine: SimulatedMachine,
         method: str,
         request: Any = None,
         *,
@@ -227,14 +227,14 @@ class Lab:
         finally:
             channel.close()
 
-    async def is_reachable(self, machine: Machine) -> bool:
+    async def is_reachable(self, machine: SimulatedMachine) -> bool:
         """Return whether the Talos API responds to an authenticated client."""
         try:
             return bool((await self.call(machine, "Version")).messages)
         except (OSError, StreamTerminatedError):
             return False
 
-    async def apply(self, machine: Machine, text: str, mode: Any = Mode.AUTO, **options: Any) -> Any:
+    async def apply(self, machine: SimulatedMachine, text: str, mode: Any = Mode.AUTO, **options: Any) -> Any:
         """Apply a configuration, without a client certificate if the machine is in maintenance mode."""
         request = ApplyConfigurationRequest(data=text.encode(), mode=mode, dry_run=options.pop("dry_run", False))
         if machine.session and not machine.session.configured:
@@ -242,7 +242,7 @@ class Lab:
         response: ApplyConfigurationResponse = await self.call(machine, "ApplyConfiguration", request, **options)
         return response.messages[0]
 
-    async def bootstrap(self, machine: Machine) -> None:
+    async def bootstrap(self, machine: SimulatedMachine) -> None:
         """Retry the Bootstrap call until it succeeds."""
 
         async def accepted() -> bool:
@@ -254,7 +254,7 @@ class Lab:
 
         await until(accepted, "bootstrap")
 
-    def named(self, name: str) -> Machine:
+    def named(self, name: str) -> SimulatedMachine:
         """Return a machine by name."""
         machine = self.simulation.find(name)
         assert machine, f"there is no machine {name}"
@@ -265,7 +265,7 @@ class Lab:
         return self.journal.events(event, machine)
 
 
-def has_booted(machine: Machine) -> bool:
+def has_booted(machine: SimulatedMachine) -> bool:
     """Return whether the machine has finished booting."""
     session = machine.session
     etcd = session.etcd if session else None

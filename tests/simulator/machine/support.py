@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
 from talos_stacks.clients.talos.gen.lifecycle_pb2 import LifecycleServiceUpgradeRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdMemberListRequest, ResetRequest
 from talos_stacks.machinery.pki import CLIENT_AUTH
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from tests.documents import document
@@ -22,7 +22,7 @@ SYSCTL = document("SysctlConfig", params={"net.core.somaxconn": "65535"})
 FILE = "machine:\n  files:\n  - path: /var/lib/x\n    content: hello\n    permissions: 0o644\n    op: create\n"
 
 
-async def start_machine_with_version(lab: Lab, version: str, role: str = "controlplane") -> Machine:
+async def start_machine_with_version(lab: Lab, version: str, role: str = "controlplane") -> SimulatedMachine:
     return await start_machine(lab, "a", 11, role, platform="nocloud", talos_version=version)
 
 
@@ -45,7 +45,7 @@ async def members(lab: Lab, via: str = "cp1", **request: bool) -> dict[str, Any]
     return {member.hostname: member for member in response.messages[0].members}
 
 
-async def healthy_again(lab: Lab, machine: Machine, boots: int) -> None:
+async def healthy_again(lab: Lab, machine: SimulatedMachine, boots: int) -> None:
     def back() -> bool:
         session = machine.session
         return bool(
@@ -73,7 +73,7 @@ def all_healthy(cluster: Lab) -> bool:
     return all(etcd.healthy for etcd in services if etcd)
 
 
-async def installed(lab: Lab, patch: str, **hardware: object) -> Machine:
+async def installed(lab: Lab, patch: str, **hardware: object) -> SimulatedMachine:
     machine = await lab.in_maintenance("a", 11, **hardware)
     await lab.apply(machine, lab.configuration("a", "controlplane", patch))
     await until(lambda: machine.disk.installed, "the installation")
@@ -102,7 +102,9 @@ DOCUMENTS = """\
 both_formats = pytest.mark.parametrize("documents", [[yaml.safe_load(LEGACY)], yaml.safe_load(DOCUMENTS)])
 
 
-async def start_machine(lab: Lab, name: str, octet: int, role: str = "controlplane", **hardware: object) -> Machine:
+async def start_machine(
+    lab: Lab, name: str, octet: int, role: str = "controlplane", **hardware: object
+) -> SimulatedMachine:
     """Create and configure a machine, and wait until it has booted."""
     machine = await lab.in_maintenance(name, octet, **hardware)
     await lab.apply(machine, lab.configuration(name, role))
@@ -123,13 +125,13 @@ def labels(*names: str) -> ResetRequest:
 NEXT = installer(NEXT_TALOS_PATCH)
 
 
-async def wait_for_version(lab: Lab, machine: Machine, version: str) -> None:
+async def wait_for_version(lab: Lab, machine: SimulatedMachine, version: str) -> None:
     """Wait until the machine runs this version and its API responds."""
     await until(lambda: machine.version == version and machine.session and machine.session.cri, f"{version} runs")
     await until(lambda: lab.is_reachable(machine), "the API")
 
 
-async def pull(lab: Lab, machine: Machine, image: str, namespace: Any = NS_SYSTEM) -> str:
+async def pull(lab: Lab, machine: SimulatedMachine, image: str, namespace: Any = NS_SYSTEM) -> str:
     """Pull an image and return its name with the digest."""
     request = ImageServicePullRequest(image_ref=image)
     request.containerd.driver, request.containerd.namespace = CRI, namespace

@@ -7,14 +7,14 @@ import pytest
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code
 from talos_stacks.machinery.identity import issue_identity
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from tests.simulator.machine.lab import Lab
 from tests.simulator.machine.support import start_machine
 
 pytestmark = pytest.mark.slow
 
 
-def client(lab: Lab, machine: Machine, role: str, now: datetime | None = None) -> Client:
+def client(lab: Lab, machine: SimulatedMachine, role: str, now: datetime | None = None) -> Client:
     pair = issue_identity(lab.secrets.os, role, timedelta(hours=8), now).pair
     credentials = Credentials(*(pem.encode() for pem in (lab.secrets.os.crt, pair.crt, pair.key)))
     return Client(machine.hardware.address, credentials)

@@ -12,7 +12,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest, UpgradeRequest
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 from tests.documents import document
 from tests.simulator.machine.lab import Lab, Mode, until
@@ -66,7 +66,7 @@ def test_changing_machine_type_needs_a_reboot(tmp_path: Path) -> None:
     assert ".machine.type" in needs_reboot(before, after)
 
 
-async def wait_for_reboot(lab: Lab, machine: Machine) -> None:
+async def wait_for_reboot(lab: Lab, machine: SimulatedMachine) -> None:
     boots = len(lab.events("boot"))
     await until(lambda: len(lab.events("boot")) > boots and machine.session and machine.session.cri, "a reboot")
 
@@ -282,7 +282,7 @@ async def test_new_api_server_image_increments_resource_version(lab: Lab) -> Non
     assert versions == [1, 1, 2]
 
 
-async def resource_spec(lab: Lab, machine: Machine, kind: str, name: str) -> dict[str, Any]:
+async def resource_spec(lab: Lab, machine: SimulatedMachine, kind: str, name: str) -> dict[str, Any]:
     """Return the YAML spec of a resource."""
     namespace = "k8s" if "kubernetes" in kind else "runtime"
     response = await lab.call(machine, "State/Get", GetRequest(namespace=namespace, type=kind, id=name))

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.machinery.cel.evaluate import evaluate
-from talos_stacks.simulator.machine import Disk, Hardware, Machine
+from talos_stacks.simulator.machine import Disk, Hardware, SimulatedMachine
 from talos_stacks.simulator.machine.assumed_hardware import assume_hardware
 from talos_stacks.simulator.machine.devices import Port
 from talos_stacks.simulator.machine.fitting import fit_port, new_disk
@@ -44,7 +44,9 @@ def test_port_is_found_for_a_selector(pattern: str) -> None:
 @both_formats
 @pytest.mark.parametrize(("ports", "members"), [([], 2), ([{"name": "eno1"}], 0)])
 def test_ports_are_added_once_unless_they_are_described(lab: Lab, documents, ports, members: int) -> None:
-    machine = Machine(Hardware.read({"uuid": "a", "name": "a", "address": lab.vip, "ports": ports}), lab.simulation)
+    machine = SimulatedMachine(
+        Hardware.read({"uuid": "a", "name": "a", "address": lab.vip, "ports": ports}), lab.simulation
+    )
     for _ in range(2):
         assume_hardware(machine, Settings(tuple(documents)))
     links = KernelNetwork(documents, machine.hardware.ports).links

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.talos.gen.machine_pb2 import UpgradeRequest
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import installer
@@ -21,7 +21,7 @@ async def unschedulable(cluster: Lab, name: str) -> bool:
     return bool(node and node["spec"].get("unschedulable"))
 
 
-async def upgrade(cluster: Lab, machine: Machine, version: str) -> None:
+async def upgrade(cluster: Lab, machine: SimulatedMachine, version: str) -> None:
     """Upgrade with the legacy RPC and wait for the Node to rejoin."""
     await cluster.call(machine, "MachineService/Upgrade", UpgradeRequest(image=installer(version)))
     await until(lambda: machine.version == version and machine.session and machine.session.kubelet.joined, "upgraded")

@@ -4,7 +4,7 @@ import pytest
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, Mode, insecure, until
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 UNKNOWN_KEY = "machine:\n  type: controlplane\n  favouriteColour: blue\n"
 
 
-async def call_error(lab: Lab, machine: Machine, method: str, request: object = None) -> tuple[Status, str]:
+async def call_error(lab: Lab, machine: SimulatedMachine, method: str, request: object = None) -> tuple[Status, str]:
     with pytest.raises(GRPCError) as error:
         await lab.call(machine, method, request, tls=insecure())
     return error.value.status, str(error.value.message)

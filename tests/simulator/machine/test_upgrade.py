@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import MACHINE_STAGE_RUNNING, MachineStatusSpec
 from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.image_factory.schematic import canonicalize
-from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.releases import can_upgrade
 from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schematic, image_version
 from tests.simulator.machine.lab import Lab, until
@@ -24,7 +24,7 @@ from tests.versions import CONTRACT_1_13, DEFAULT, NEXT_TALOS_PATCH, TALOS
 pytestmark = pytest.mark.slow
 
 
-async def install(lab: Lab, machine: Machine, image: str) -> tuple[int, str]:
+async def install(lab: Lab, machine: SimulatedMachine, image: str) -> tuple[int, str]:
     """Pull and install an image. Return the installer's exit code and output."""
     await pull(lab, machine, image)
     progress = [step.progress for step in await lab.stream(machine, "LifecycleService/Upgrade", request_of(image))]
@@ -32,13 +32,13 @@ async def install(lab: Lab, machine: Machine, image: str) -> tuple[int, str]:
     return progress[-1].exit_code, "".join(step.message for step in progress[:-1]).strip()
 
 
-async def boot_id(lab: Lab, machine: Machine) -> bytes:
+async def boot_id(lab: Lab, machine: SimulatedMachine) -> bytes:
     """Return the kernel's boot ID."""
     (response,) = await lab.stream(machine, "Read", ReadRequest(path="/proc/sys/kernel/random/boot_id"))
     return bytes(response.bytes)
 
 
-async def resource(lab: Lab, machine: Machine, kind: str, name: str) -> Any:
+async def resource(lab: Lab, machine: SimulatedMachine, kind: str, name: str) -> Any:
     """Return a resource from the runtime namespace."""
     return (await lab.call(machine, "State/Get", GetRequest(namespace="runtime", type=kind, id=name))).resource
 

@@ -14,10 +14,10 @@ from talos_stacks.clients.talos.kubernetes_images import images, tag
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.provider.resources import RESOURCES
-from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
 from talos_stacks.lifecycle.talos_access import objects
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
+from talos_stacks.lifecycle_provider.resources import RESOURCES
+from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import tokens

@@ -5,7 +5,7 @@ from functools import partial
 from http import HTTPStatus
 from unittest.mock import AsyncMock
 
-from talos_stacks.clients.redfish import RedfishError, Server
+from talos_stacks.clients.redfish import RedfishError, RedfishSystem
 from talos_stacks.clients.talos.gen.resources_pb2 import SystemInformationSpec
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.errors import OperationError
@@ -40,7 +40,9 @@ class Bmc:
             raise RedfishError("the BMC does not respond", "check bmc.url") from None
 
     def read(self):
-        return Server("", "", (f"serial-{self.machine.name}",), is_off=not self.machine.is_on, boots_from_cd=False)
+        return RedfishSystem(
+            "", "", (f"serial-{self.machine.name}",), is_off=not self.machine.is_on, boots_from_cd=False
+        )
 
     def inserted_images(self):
         return self._images

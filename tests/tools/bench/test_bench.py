@@ -49,7 +49,7 @@ def test_quick_benchmark_writes_tables(tmp_path: Path) -> None:
         ("/tools/pulumi --cwd /project preview", "engine"),
         (f"python -P {language_host.__file__} 127.0.0.1:4000", "program"),
         ("python -u /talos_stacks/pulumi_cli/pulumi-language-python-exec.py", "program"),
-        ("python -P -m talos_stacks.lifecycle.provider 127.0.0.1:4000", "lifecycle provider"),
+        ("python -P -m talos_stacks.lifecycle_provider 127.0.0.1:4000", "lifecycle provider"),
         ("python -P -m talos_stacks.simulator.fake_providers talos", "plugin"),
         ("python -P -m talos_stacks.simulator.lab.simulation bench", "simulator"),
         ("/tools/etcd --name cp-1", "etcd"),

@@ -10,7 +10,7 @@ from typing import Self
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.pulumi_cli.plan_origin import digest_state
+from talos_stacks.pulumi_cli.saved_plans.plan_origin import digest_state
 from talos_stacks.pulumi_state import StateIndex
 
 _DIGEST_LENGTH = 12

@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.cli.commands.discover.disks import ask_for_disk
 from talos_stacks.cli.commands.discover.display import format_machines, plain
-from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.cli.commands.discover.nodes import complete, nodes_by_address
 from talos_stacks.cli.commands.discover.scan import Scan, scan
 from talos_stacks.cli.commands.discover.targets import parse_targets
@@ -141,7 +141,7 @@ def _report(found: Scan, nodes: Mapping[str, Mapping[str, Any]]) -> dict[str, An
     }
 
 
-def _write(stack: StackFile, machines: Sequence[Machine], role: str) -> bool:
+def _write(stack: StackFile, machines: Sequence[DiscoveredMachine], role: str) -> bool:
     """Update the stack file and the inventory. Return whether nothing is left to correct."""
     known = inventory.read_inventory(stack)
     roles = {machine.address: role for machine in machines}

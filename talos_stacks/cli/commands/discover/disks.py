@@ -4,20 +4,20 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 
-from talos_stacks import terminal_clock
-from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, Machine
+from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, DiscoveredMachine
 from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.lifecycle.inspection.disks import select_disks
 from talos_stacks.machineconfig.templates.context import cel_terms
 from talos_stacks.topology.disk import Disk as Selector
+from talos_stacks.utilities import terminal_clock
 
 _MIN_SIZE = 4 << 30  # bytes: below this, the boot partitions and the smallest EPHEMERAL cannot fit
 _PLAIN_TEXT = re.compile(r"[ -z]+")
 """Printable ASCII without braces, which start a template expression."""
 
 
-def candidates(machine: Machine) -> list[Disk]:
+def candidates(machine: DiscoveredMachine) -> list[Disk]:
     """Return the disks that Talos can write to, without the boot medium."""
     return [
         disk
@@ -33,7 +33,7 @@ def obvious_choice(disks: Sequence[Disk]) -> Disk | None:
     return internal[0] if len(internal) == 1 else None
 
 
-def selector_for(machine: Machine, disk: Disk, *, is_shared: bool) -> dict[str, str] | None:
+def selector_for(machine: DiscoveredMachine, disk: Disk, *, is_shared: bool) -> dict[str, str] | None:
     """Return a selector that matches only this disk. Identical machines share a bus path, but no serial number."""
     for key, value in _identifiers(disk, is_shared=is_shared):
         if _PLAIN_TEXT.fullmatch(value) and matching_disks(machine, {key: value}) == [disk]:
@@ -41,7 +41,7 @@ def selector_for(machine: Machine, disk: Disk, *, is_shared: bool) -> dict[str, 
     return None
 
 
-def matching_disks(machine: Machine, raw: object) -> list[Disk] | None:
+def matching_disks(machine: DiscoveredMachine, raw: object) -> list[Disk] | None:
     """Return the disks that a selector of the stack file matches, or None if it is invalid or marked as ambiguous.
 
     A selector with a wildcard is invalid, so no text from a machine can become a pattern.

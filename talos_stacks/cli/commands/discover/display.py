@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.cli.output.table import format_cell, format_table
 from talos_stacks.cli.output.terminal import printable
 from talos_stacks.clients.talos.hardware import Disk
@@ -15,13 +15,13 @@ def plain(text: str) -> str:
     return printable("".join(character if character.isprintable() else "?" for character in text))
 
 
-def describe_disk(machine: Machine, disk: Disk) -> str:
+def describe_disk(machine: DiscoveredMachine, disk: Disk) -> str:
     """Return a line by which a person can tell a disk from the others."""
     parts = (disk.dev_path, format_size(disk.size), disk.transport, disk.model, disk.serial, _use(machine, disk))
     return plain(", ".join(filter(None, parts)))
 
 
-def format_machines(machines: Sequence[Machine], names: Mapping[str, str]) -> Iterator[str]:
+def format_machines(machines: Sequence[DiscoveredMachine], names: Mapping[str, str]) -> Iterator[str]:
     """Yield the tables of machines, disks and links. ``names`` has the stack's nodes by address."""
     tables = (
         [_machine_row(machine, names.get(machine.address, "")) for machine in machines],
@@ -33,7 +33,7 @@ def format_machines(machines: Sequence[Machine], names: Mapping[str, str]) -> It
         yield from format_table([{key: plain(text) or "-" for key, text in row.items()} for row in rows])
 
 
-def _machine_row(machine: Machine, name: str) -> dict[str, str]:
+def _machine_row(machine: DiscoveredMachine, name: str) -> dict[str, str]:
     system = machine.system
     number, unit = (system.cores, "core") if system.cores else (system.threads, "thread")
     return {
@@ -50,7 +50,7 @@ def _machine_row(machine: Machine, name: str) -> dict[str, str]:
     }
 
 
-def _disk_row(machine: Machine, disk: Disk) -> dict[str, str]:
+def _disk_row(machine: DiscoveredMachine, disk: Disk) -> dict[str, str]:
     return {
         "address": machine.address,
         "disk": disk.dev_path,
@@ -63,7 +63,7 @@ def _disk_row(machine: Machine, disk: Disk) -> dict[str, str]:
     }
 
 
-def _link_rows(machine: Machine) -> Iterator[dict[str, str]]:
+def _link_rows(machine: DiscoveredMachine) -> Iterator[dict[str, str]]:
     for link in machine.record()["links"]:
         yield {
             "address": machine.address,
@@ -76,7 +76,7 @@ def _link_rows(machine: Machine) -> Iterator[dict[str, str]]:
         }
 
 
-def _use(machine: Machine, disk: Disk) -> str:
+def _use(machine: DiscoveredMachine, disk: Disk) -> str:
     if machine.is_boot_medium(disk):
         return "CD-ROM" if disk.cdrom else "boot medium"
     if disk.dev_path == machine.hardware.system_disk:

@@ -17,7 +17,7 @@ _BOOT_LABELS = ("TALOS", "VENTOY", "VTOYEFI")
 
 
 @dataclass(frozen=True)
-class Machine:
+class DiscoveredMachine:
     """A machine that answered at ``address``. One that is not configured waits in maintenance mode."""
 
     address: str

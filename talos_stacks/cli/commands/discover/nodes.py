@@ -9,7 +9,7 @@ from itertools import count
 from typing import Any
 
 from talos_stacks.cli.commands.discover.display import plain
-from talos_stacks.cli.commands.discover.machine import Machine, signature
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, signature
 from talos_stacks.cli.commands.discover.settings import Ask, Member, fill_in
 from talos_stacks.cli.project.inventory import Record
 from talos_stacks.findings import Path, join_names
@@ -44,7 +44,7 @@ def nodes_by_address(cluster: Any) -> dict[str, Mapping[str, Any]]:
 
 def complete(
     cluster: Mapping[str, Any],
-    machines: Sequence[Machine],
+    machines: Sequence[DiscoveredMachine],
     roles: Mapping[str, str],
     ask: Ask,
     *,
@@ -80,7 +80,7 @@ class _Editor:
         self._entries: list[Any] = self._cluster.get("nodes") or []
         self._cluster["nodes"] = self._entries
 
-    def select(self, machines: Sequence[Machine]) -> Iterator[Machine]:
+    def select(self, machines: Sequence[DiscoveredMachine]) -> Iterator[DiscoveredMachine]:
         """Yield each machine once. One that answers at several addresses is a node at most at one of them."""
         answering = {machine.address for machine in machines}
         for machine in machines:
@@ -99,7 +99,9 @@ class _Editor:
                 message = f"is not added, because the machine also answers at {join_names(rivals)}"
                 self.result.problems.append(f"{machine.address} {message}; name only the address that the node gets")
 
-    def add_nodes(self, machines: Sequence[Machine], roles: Mapping[str, str], signatures: Mapping[str, str]) -> None:
+    def add_nodes(
+        self, machines: Sequence[DiscoveredMachine], roles: Mapping[str, str], signatures: Mapping[str, str]
+    ) -> None:
         """Append an entry for each new machine."""
         architectures = {machine.system.architecture for machine in machines}
         if not self._entries and architectures == {"arm64"}:
@@ -116,7 +118,7 @@ class _Editor:
             self.result.added.append(name)
             taken.add(name)
 
-    def groups(self, machines: Sequence[Machine], signatures: Mapping[str, str]) -> list[list[Member]]:
+    def groups(self, machines: Sequence[DiscoveredMachine], signatures: Mapping[str, str]) -> list[list[Member]]:
         """Group the nodes that have identical machines, and the same role and settings."""
         nodes, groups = nodes_by_address(self._cluster), dict[str, list[Member]]()
         for machine in machines:
@@ -150,7 +152,7 @@ class _Editor:
     def _is_node_address(self, address: str) -> bool:
         return _contains(mapping(self._cluster.get("network")).get("nodes"), address)
 
-    def _role_like(self, machine: Machine, role: str, signatures: Mapping[str, str]) -> str:
+    def _role_like(self, machine: DiscoveredMachine, role: str, signatures: Mapping[str, str]) -> str:
         """Return the role that an earlier run made from ``role`` for identical machines, or else ``role``."""
         own, prefix = signatures[machine.address], _role_name(role, machine)
         twins = (str(node.get("role")) for address, node in self._existing.items() if signatures.get(address) == own)
@@ -214,7 +216,7 @@ class _Editor:
             member.problems.append(f"image: is for {expected}, but the machine is {actual}; set its architecture")
 
 
-def _role_name(role: str, machine: Machine) -> str:
+def _role_name(role: str, machine: DiscoveredMachine) -> str:
     model = re.sub(r"[^a-z0-9]+", "-", (machine.system.model or "").lower())[:_MAX_MODEL_LENGTH].strip("-")
     return f"{role}-{model or 'metal'}"
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.cli.commands.discover.display import plain
-from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.cli.output.terminal import print_progress, warn
@@ -14,7 +14,7 @@ from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsErr
 from talos_stacks.clients.talos.hardware import read_addresses, read_hardware, read_routes
 from talos_stacks.clients.talos.system import read_system
 from talos_stacks.findings import plural
-from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _CONCURRENCY = 128  # macOS allows a process 256 open files
 _CONNECT_SECONDS = 4.0  # enough for two lost packets
@@ -37,7 +37,7 @@ class Unread:
 class Scan:
     """The machines that were read, and the other addresses that were named themselves or that answered."""
 
-    machines: list[Machine]
+    machines: list[DiscoveredMachine]
     unread: list[Unread]
 
 
@@ -60,17 +60,19 @@ def scan(
     unread = [it for it in results.values() if isinstance(it, Unread) and (targets[it.address] or not it.is_silent)]
     for item in unread:
         warn(plain(f"{item.address} {item.reason}"))
-    return Scan([it for it in results.values() if isinstance(it, Machine)], unread)
+    return Scan([it for it in results.values() if isinstance(it, DiscoveredMachine)], unread)
 
 
-def _needs_credentials(result: Machine | Unread | None) -> bool:
+def _needs_credentials(result: DiscoveredMachine | Unread | None) -> bool:
     return isinstance(result, Unread) and result.needs_credentials
 
 
-async def _read_all(addresses: Collection[str], credentials: Credentials | None) -> dict[str, Machine | Unread]:
+async def _read_all(
+    addresses: Collection[str], credentials: Credentials | None
+) -> dict[str, DiscoveredMachine | Unread]:
     slots = asyncio.Semaphore(_CONCURRENCY)
 
-    async def read(address: str) -> Machine | Unread:
+    async def read(address: str) -> DiscoveredMachine | Unread:
         async with slots:
             return await _probe(address) or await _read(address, credentials)
 
@@ -92,13 +94,13 @@ async def _probe(address: str) -> Unread | None:
     return None
 
 
-async def _read(address: str, credentials: Credentials | None) -> Machine | Unread:
+async def _read(address: str, credentials: Credentials | None) -> DiscoveredMachine | Unread:
     async with Client(address, credentials, attempts=2) as client:
         has_answered = False
         try:
             system, has_answered = await read_system(client), True
             hardware, addresses = await read_hardware(client), await read_addresses(client)
-            return Machine(address, bool(credentials), system, hardware, addresses, await read_routes(client))
+            return DiscoveredMachine(address, bool(credentials), system, hardware, addresses, await read_routes(client))
         except TalosError as error:
             if error.code in _REJECTED and not (credentials or has_answered):
                 reason = "is not in maintenance mode, and not a node of the stack"

@@ -7,7 +7,7 @@ from typing import Any, TypeAlias
 
 from talos_stacks.cli.commands.discover import disks
 from talos_stacks.cli.commands.discover.display import describe_disk, plain
-from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.inspection.disk_contents import data_fault, foreign_formats
@@ -25,7 +25,7 @@ _BOND_MODES = ("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3
 class Member:
     """A machine and its node."""
 
-    machine: Machine
+    machine: DiscoveredMachine
     node: Mapping[str, Any]
     """The node's keys, with those from its range, zone and role."""
     is_new: bool
@@ -41,7 +41,7 @@ def fill_in(cluster: Mapping[str, Any], group: Sequence[Member], ask: Ask, *, is
     answers: dict[str, str | None] = {}
     names = join_names((member.node["name"] for member in group), limit=3)
 
-    def choose(machine: Machine, question: str, options: Sequence[Disk]) -> Disk | None:
+    def choose(machine: DiscoveredMachine, question: str, options: Sequence[Disk]) -> Disk | None:
         if question not in answers:
             index = ask(question.format(names), tuple(_describe_option(group, machine, disk) for disk in options))
             answers[question] = None if index is None else _position(machine, options[index])
@@ -53,7 +53,7 @@ def fill_in(cluster: Mapping[str, Any], group: Sequence[Member], ask: Ask, *, is
             _complete_link(cluster, member)
 
 
-def _describe_option(group: Sequence[Member], machine: Machine, disk: Disk) -> str:
+def _describe_option(group: Sequence[Member], machine: DiscoveredMachine, disk: Disk) -> str:
     """Describe a disk, and any other data at its position in the machines that the answer also applies to."""
     owners: dict[str, list[str]] = {}
     for member in group:
@@ -66,7 +66,7 @@ def _describe_option(group: Sequence[Member], machine: Machine, disk: Disk) -> s
     return "; ".join([describe_disk(machine, disk), *notes])
 
 
-def _position(machine: Machine, disk: Disk) -> str:
+def _position(machine: DiscoveredMachine, disk: Disk) -> str:
     """Return what identifies a disk across identical machines."""
     is_unique = sum(other.bus_path == disk.bus_path for other in machine.drives) == 1
     return disk.bus_path if is_unique else f"{machine.address} {disk.dev_path}"
@@ -88,7 +88,11 @@ class _DiskSettings:
     """Completes ``installDisk`` and ``disks`` of one member, and uses no disk twice."""
 
     def __init__(
-        self, member: Member, choose: Callable[[Machine, str, Sequence[Disk]], Disk | None], *, is_shared: bool
+        self,
+        member: Member,
+        choose: Callable[[DiscoveredMachine, str, Sequence[Disk]], Disk | None],
+        *,
+        is_shared: bool,
     ) -> None:
         self._member, self._machine, self._choose, self._is_shared = member, member.machine, choose, is_shared
         self._taken: list[Disk] = []
@@ -214,7 +218,7 @@ def _complete_link(cluster: Mapping[str, Any], member: Member) -> None:
         member.values["interface"] = name
 
 
-def _describe_link(machine: Machine, name: str) -> Iterator[tuple[str, Any]]:
+def _describe_link(machine: DiscoveredMachine, name: str) -> Iterator[tuple[str, Any]]:
     """Yield the keys of a bond or a VLAN, which kernel arguments can create in maintenance mode."""
     links = machine.hardware.links
     top = links[name]

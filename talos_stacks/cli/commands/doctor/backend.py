@@ -9,7 +9,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.project import is_simulated
-from talos_stacks.pulumi_cli.hints import address_command
+from talos_stacks.pulumi_cli.console.hints import address_command
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.stack import PulumiStack, project_name
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization

@@ -1,25 +1,38 @@
-"""Check that the nodes of a deployed cluster answer, over the route that other commands take."""
+"""Check a deployed cluster's nodes, unfinished work and Cilium, over the route that other commands take."""
 
+import asyncio
 from collections.abc import Iterator
 
-from talos_stacks.cli.commands.doctor.cilium import check_cilium
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.commands.doctor.workload import check_workload
+from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.macos_hints import with_local_network_hint
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.kubernetes.config_maps import find_in_any_namespace
+from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, Location, join_names, merge_by_node
+from talos_stacks.health.probes import ONE_TRY
 from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machineconfig.checks.cilium import COMPARISONS
+from talos_stacks.machineconfig.checks.cilium_mismatches import CiliumOnNode
+from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings
+from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import Topology
 
 _NAME = "nodes"
 _UNFINISHED = "unfinished work"
+_CILIUM = "Cilium"
 
 
 def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
@@ -39,7 +52,7 @@ def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
             yield from _probe_nodes(subject.topology, deployed)
             yield from _check_open_records(subject.topology, deployed)
             yield from check_workload(subject.topology, deployed)
-            yield from check_cilium(subject.prepared, deployed)
+            yield from _check_cilium(subject.prepared, deployed)
     except CliError as error:
         message, _, hint = str(error).partition("\n")
         yield Diagnosis(_NAME, "bad", message, hint)
@@ -73,3 +86,42 @@ def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Diagno
         hint = with_local_network_hint(hint)
     is_expected = len(failed) < len(nodes) and all(answer.node.hold for answer in failed)
     yield Diagnosis(_NAME, "notice" if is_expected else "bad", message, hint)
+
+
+def _check_cilium(prepared: PreparedStack | None, deployed: DeployedState) -> list[Diagnosis]:
+    """Compare the settings of the Cilium that runs, which Argo CD or Flux may have installed, with the stack file."""
+    if prepared is None or not deployed.admin_kubeconfig or prepared.plan.topology.network.cni != "none":
+        return []
+    return asyncio.run(diagnose_cilium(prepared.plan, deployed.credentials))
+
+
+async def diagnose_cilium(plan: Plan, credentials: Credentials) -> list[Diagnosis]:
+    """Return what `check` would find with the cluster's cilium-config. A cluster without it gets no diagnosis."""
+    control_planes = [NodeRef.of(node) for node in plan.topology.controlplanes]
+    try:
+        async with any_api(control_planes, credentials, ONE_TRY) as client:
+            cilium = CiliumSettings.first_in(await find_in_any_namespace(client, CONFIG_MAP))
+    except (NotReady, KubernetesError):
+        return [
+            Diagnosis(_CILIUM, "notice", f"not checked: the Kubernetes API does not say whether {CONFIG_MAP} exists")
+        ]
+    if cilium is None:
+        return []
+    findings = merge_by_node(
+        finding for finding in _compare_cilium(plan, cilium) if not is_waived(plan.topology, finding)
+    )
+    notices = [_notice(finding) for finding in findings]
+    return notices or [Diagnosis(_CILIUM, "good", f"the settings in {CONFIG_MAP} fit the stack file")]
+
+
+def _compare_cilium(plan: Plan, cilium: CiliumSettings) -> Iterator[Finding]:
+    finals = [final for final in map(plan.final_config, plan.topology.nodes) if final]
+    for check, comparison in COMPARISONS.items():
+        for final in finals:
+            for mismatch in comparison(CiliumOnNode(cilium, final, plan.cilium)):
+                yield Finding(Location(nodes=(final.node.name,)), mismatch.message, mismatch.hint, check=check)
+
+
+def _notice(finding: Finding) -> Diagnosis:
+    nodes = join_names(finding.location.nodes, limit=3)
+    return Diagnosis(_CILIUM, "notice", f"{nodes}: {finding.message}", finding.hint)

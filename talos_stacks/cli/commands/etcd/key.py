@@ -11,7 +11,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machinery.values import get
 from talos_stacks.project import is_simulated
-from talos_stacks.pulumi_cli.wrapping import keep_whole
+from talos_stacks.pulumi_cli.console.wrapping import keep_whole
 
 _ABOUT = f"""Create the age key that encrypts a stack's snapshots, and print its public half, the recipient. Add that
 to `backup.recipients` in the stack file.

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from talos_stacks import limits
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.source_secrets import Secret
 from talos_stacks.cli.errors import CliError
@@ -19,6 +18,7 @@ from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.talos import SourcePatch
+from talos_stacks.utilities import limits
 
 _SOPS = Program(
     "sops",

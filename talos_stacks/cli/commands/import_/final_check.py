@@ -7,7 +7,6 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from talos_stacks import limits
 from talos_stacks.cli.commands.check import check_stack
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
@@ -20,6 +19,7 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos import ImportedCluster
 from talos_stacks.project import PROJECT
+from talos_stacks.utilities import limits
 
 
 def stack_secrets(imported: ImportedCluster) -> dict[str, str]:

@@ -26,22 +26,15 @@ def disk_keys(vm: VmSettings, machine: Machine) -> dict[str, Any]:
     if not disks:
         return {}
     system = _system_disk(disks, vm.attributes.get("boot_order") or ())
-    datastore, cache = vm.take("disk", system, "datastore_id"), vm.take("disk", system, "cache") or "none"
+    datastore = vm.take("disk", system, "datastore_id")
+    cache = vm.take("disk", system, "cache") or "none"
     vm.take_small_disks(datastore)
     keys = {"diskSize": vm.take("disk", system, "size"), "datastore": datastore, "diskCache": cache}
-    slots = {}
-    for index, disk in enumerate(disks):
-        if index == system:
-            continue
-        slot = _own_slot(disk, vm.attributes["vm_id"])
-        if slot and re.fullmatch(f"|{EPHEMERAL}|{LABEL}", disk.get("serial") or ""):
-            slots[index] = slot
-        else:
-            where = disk.get("datastore_id") or "the host"
-            vm.leave(("disk", index), f"the disk {disk.get('interface')} ({disk.get('size')} GiB on {where})")
+    slots = _data_disk_slots(vm, disks, system)
     ephemeral = _ephemeral_disk(machine, disks, slots)
     for index, slot in slots.items():
-        own_datastore, own_cache = vm.take("disk", index, "datastore_id"), vm.take("disk", index, "cache") or "none"
+        own_datastore = vm.take("disk", index, "datastore_id")
+        own_cache = vm.take("disk", index, "cache") or "none"
         entry = {
             "slot": slot,
             "size": vm.take("disk", index, "size"),
@@ -60,7 +53,27 @@ def disk_keys(vm: VmSettings, machine: Machine) -> dict[str, Any]:
 def _system_disk(disks: Sequence[Attributes], boot_order: Sequence[str]) -> int:
     """Return the position of the disk that the VM boots from."""
     interfaces = [disk.get("interface") for disk in disks]
-    return next((interfaces.index(name) for name in (*boot_order, *_FIRST_DISKS) if name in interfaces), 0)
+    for name in (*boot_order, *_FIRST_DISKS):
+        if name in interfaces:
+            return interfaces.index(name)
+    return 0
+
+
+def _data_disk_slots(vm: VmSettings, disks: Sequence[Attributes], system: int) -> dict[int, int]:
+    """Return the SCSI slot of each data disk by its position. Report the disks that a stack file cannot describe."""
+    slots = {}
+    for index, disk in enumerate(disks):
+        if index == system:
+            continue
+        slot = _own_slot(disk, vm.attributes["vm_id"])
+        serial = disk.get("serial") or ""
+        has_usable_serial = serial in ("", EPHEMERAL) or re.fullmatch(LABEL, serial)
+        if slot and has_usable_serial:
+            slots[index] = slot
+        else:
+            where = disk.get("datastore_id") or "the host"
+            vm.leave(("disk", index), f"the disk {disk.get('interface')} ({disk.get('size')} GiB on {where})")
+    return slots
 
 
 def _own_slot(disk: Attributes, vm_id: int) -> int:
@@ -75,7 +88,7 @@ def _ephemeral_disk(machine: Machine, disks: Sequence[Attributes], slots: Mappin
     """Return the position of the only disk that the config's selector for EPHEMERAL can match, if there is one."""
     selector = ephemeral_selector(machine.configuration)
     interfaces = [str(disk.get("interface")) for disk in disks]
-    scsi_slots = sorted(int(name[4:]) for name in interfaces if re.fullmatch(r"scsi\d+", name))
+    scsi_slots = sorted(int(name.removeprefix("scsi")) for name in interfaces if re.fullmatch(r"scsi\d+", name))
     matches = []
     for index, slot in slots.items():
         attributes = {
@@ -83,6 +96,7 @@ def _ephemeral_disk(machine: Machine, disks: Sequence[Attributes], slots: Mappin
             "size": (disks[index].get("size") or 0) * _GIB,
             "dev_path": f"/dev/sd{chr(ord('a') + scsi_slots.index(slot))}",
         }
-        if selected_slot(selector) in (None, slot) and evaluate_selector(selector, attributes) is not False:
+        names_another_slot = selected_slot(selector) not in (None, slot)
+        if not names_another_slot and evaluate_selector(selector, attributes) is not False:  # None means unknown
             matches.append(index)
     return matches[0] if len(matches) == 1 else None

@@ -11,7 +11,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.migration.shapes import Shape, shape_errors
 from talos_stacks.pulumi_state import StateIndex, StateResource, is_secret, tokens
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 _RESOURCE: Shape = {"urn!": str, "type!": str, "inputs": {}, "outputs": {}, "propertyDependencies": {}}
 _EXPORT: Shape = {"deployment!": {"resources!": [_RESOURCE], "pending_operations": [{"resource!": _RESOURCE}]}}

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.import_.encrypted import documents_in, protected_
 from talos_stacks.cli.commands.import_.source_secrets import Secret
 from talos_stacks.findings import format_path
 from talos_stacks.pulumi_state import StateResource, is_secret, reveal, tokens
-from talos_stacks.trees import children, walk
+from talos_stacks.utilities.trees import children, walk
 
 TOKENS = {
     "talos_machine_configuration_apply": tokens.CONFIGURATION_APPLY,

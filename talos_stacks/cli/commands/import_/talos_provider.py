@@ -11,7 +11,7 @@ from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.migration.shapes import Shape
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 from talos_stacks.topology.image_source import SCHEMATIC_ID
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 _APPLY, _MACHINE = "talos_machine_configuration_apply", "talos_machine"
 NODE_KINDS = (_MACHINE, _APPLY)

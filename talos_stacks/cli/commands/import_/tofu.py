@@ -21,7 +21,7 @@ from talos_stacks.migration.shapes import Shape, shape_errors
 from talos_stacks.migration.talos import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.stack import check_machines
 from talos_stacks.topology.types import LABEL
-from talos_stacks.trees import values_under
+from talos_stacks.utilities.trees import values_under
 
 _NODES = " or ".join(talos_provider.NODE_KINDS)
 _PLATFORMS = (openstack, proxmox, scaleway)

@@ -6,7 +6,6 @@ import sys
 import tarfile
 from pathlib import Path, PurePosixPath
 
-from talos_stacks import limits, terminal_clock
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
@@ -19,6 +18,7 @@ from talos_stacks.machinery.importing import SecretsImportError
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY, pki_files
+from talos_stacks.utilities import limits, terminal_clock
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and store them encrypted in the stack file as the secret
 {MACHINE_SECRETS_KEY}. No key is printed.

@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks import terminal_clock
 from talos_stacks.cli.errors import CliError
+from talos_stacks.utilities import terminal_clock
 
 ACCESS_HINT = "without Kubernetes, someone with the Pulumi state can issue a talosconfig with `talos-stacks access`"
 _KUBECONFIG_HINT = "get the stack output oidcKubeconfig, and select it with $KUBECONFIG, --kubeconfig or --context"

@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.cli.commands.discover.disks import ask_for_disk
 from talos_stacks.cli.commands.discover.display import format_machines
-from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.cli.commands.discover.nodes import Completion, complete
 from talos_stacks.cli.commands.discover.scan import scan
 from talos_stacks.cli.commands.discover.targets import parse_targets
@@ -22,7 +22,7 @@ class Discovery:
     """The machines of the last scan, and the disks that the user has chosen."""
 
     def __init__(self, patches: Path) -> None:
-        self.machines: dict[str, Machine] = {}
+        self.machines: dict[str, DiscoveredMachine] = {}
         self._patches = patches
         self._ask = cache(ask_for_disk)  # a correction of another answer does not repeat the question
 

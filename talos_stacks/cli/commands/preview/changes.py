@@ -17,9 +17,9 @@ from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
 from talos_stacks.program_report.differences import ChangedValue, ConfigChange, Differences
-from talos_stacks.pulumi_cli.erasures import find_erasures
+from talos_stacks.pulumi_cli.erasure.erasures import find_erasures
 from talos_stacks.pulumi_cli.flags import RUN_PROGRAM, flag_names
-from talos_stacks.pulumi_cli.saved_erasures import plan_file, read_erasures
+from talos_stacks.pulumi_cli.saved_plans.saved_erasures import plan_file, read_erasures
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview
 from talos_stacks.topology import TopologyError, load

@@ -5,11 +5,11 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report.machine_text import describe_change
-from talos_stacks.program_report.machines import Disk, Machine, MachineChange
-from talos_stacks.pulumi_cli.erasures import Erasure
+from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
+from talos_stacks.pulumi_cli.erasure.erasures import Erasure
 
 _BATCHES = {
     "machines": StepKind.MACHINE,
@@ -71,7 +71,7 @@ def _erasure_json(erasure: Erasure, summary: Preview) -> dict[str, str]:
     return {"node": erasure.node, "description": erasure.describe(summary.unreachable_removals)}
 
 
-def _steps_json(steps: Iterable[Step]) -> Iterator[dict[str, Any]]:
+def _steps_json(steps: Iterable[RolloutStep]) -> Iterator[dict[str, Any]]:
     """List a step twice if it reboots twice, so that a reader can count the reboots."""
     for step in steps:
         yield _step_json(step)
@@ -79,7 +79,7 @@ def _steps_json(steps: Iterable[Step]) -> Iterator[dict[str, Any]]:
             yield _step_json(replace(step, drains=False))
 
 
-def _step_json(step: Step) -> dict[str, Any]:
+def _step_json(step: RolloutStep) -> dict[str, Any]:
     return {
         "kind": step.kind,
         "drains": step.drains,
@@ -105,7 +105,7 @@ def _vm_json(name: str, change: MachineChange, *, is_held: bool) -> dict[str, An
     }
 
 
-def _machine_json(machine: Machine) -> dict[str, Any]:
+def _machine_json(machine: ReportedVm) -> dict[str, Any]:
     return {
         "id": machine.vm_id or None,
         "host": machine.host or None,

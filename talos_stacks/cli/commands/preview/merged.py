@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.machineconfig.impact import Impact
-from talos_stacks.pulumi_cli.hints import address_hints_to
+from talos_stacks.pulumi_cli.console.hints import address_hints_to
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
 Json = Mapping[str, Any]

@@ -8,8 +8,8 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import preview, update_preview
 from talos_stacks.pulumi_cli.lock_holders import describe_lock
 from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
+from talos_stacks.pulumi_cli.preview import PreviewStep as PreviewStep
 from talos_stacks.pulumi_cli.preview import PulumiPreview as PulumiPreview
-from talos_stacks.pulumi_cli.preview import Step as Step
 from talos_stacks.pulumi_cli.stack import PulumiStack
 
 

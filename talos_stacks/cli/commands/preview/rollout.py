@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.program_report.differences import ClusterDifference, ConfigChange
@@ -48,7 +48,7 @@ def removed_nodes(digest: PulumiPreview) -> frozenset[str]:
     return frozenset(step.name for step in digest.steps if StepKind.REMOVAL in step_kinds(step))
 
 
-def step_kinds(step: Step) -> tuple[StepKind, ...]:
+def step_kinds(step: PreviewStep) -> tuple[StepKind, ...]:
     """Return the kinds of the plan's steps that a step of Pulumi carries out."""
     if step.is_machine_update:
         return (StepKind.MACHINE,)
@@ -72,7 +72,7 @@ def _selected_steps(digest: PulumiPreview, cluster: ClusterDifference) -> set[tu
     return selected
 
 
-def _machine_changes(steps: Iterable[Step], cluster: ClusterDifference) -> dict[str, bool]:
+def _machine_changes(steps: Iterable[PreviewStep], cluster: ClusterDifference) -> dict[str, bool]:
     causes = PLATFORMS[cluster.platform].reboots
     updates = (step for step in steps if step.is_machine_update)
     return {step.name: bool(reboot_causes(step.old_inputs, step.new, causes, step.old)) for step in updates}

@@ -4,12 +4,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import MachineChange
-from talos_stacks.pulumi_cli.erasures import Erasure, descriptions_of
+from talos_stacks.pulumi_cli.erasure.erasures import Erasure, descriptions_of
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
@@ -49,7 +49,7 @@ class Preview:
     """Nodes that did not return their machine config, each with the reason."""
     manifests: bool = False
     """Whether manifests or their Secrets will be applied to the running cluster again."""
-    resources: tuple[Step, ...] = ()
+    resources: tuple[PreviewStep, ...] = ()
     rollout: RolloutPlan = field(default_factory=RolloutPlan)
     notes: tuple[str, ...] = ()
     talos_access: tuple[str, ...] = ()
@@ -198,12 +198,12 @@ class Preview:
         )
 
 
-def _renews_node(step: Step) -> bool:
+def _renews_node(step: PreviewStep) -> bool:
     """Return whether a step gives a node a new membership. A node with a new machine gets one too."""
     return step.kind == _MEMBERSHIP and step.op in ("create", "replace")
 
 
-def _changes_own_manifests(step: Step) -> bool:
+def _changes_own_manifests(step: PreviewStep) -> bool:
     return step.kind in (_SECRETS, _BOOTSTRAP_MANIFESTS) or (
         step.kind == _MANIFESTS and not {"talos", "settings"}.issuperset(step.diff_reasons)
     )
@@ -218,13 +218,13 @@ def _merge_version_changes(changes: Iterable[tuple[str, str, str]]) -> tuple[Ver
     return tuple(VersionChange(*versions, tuple(sorted(filter(None, names)))) for versions, names in rows.items())
 
 
-def _talos_row(step: Step) -> tuple[str, str, str]:
+def _talos_row(step: PreviewStep) -> tuple[str, str, str]:
     """Return a Release step's old and new version, each with a short schematic id, and its node."""
     old, new = (f"{side['version']} ({str(side['schematic'])[:8] or 'no schematic'})" for side in (step.old, step.new))
     return old, new, step.name
 
 
-def _access_rows(step: Step) -> list[str]:
+def _access_rows(step: PreviewStep) -> list[str]:
     """Describe the roles that groups get and lose, or else what the update is for."""
     old, new = (
         {(group, role) for role, groups in (side.get("groups") or {}).items() for group in groups}
@@ -236,7 +236,7 @@ def _access_rows(step: Step) -> list[str]:
     ] or ["the objects that `talos-stacks login` reads are brought up to date"]
 
 
-def _kubernetes_rows(step: Step) -> Iterator[tuple[str, str, str]]:
+def _kubernetes_rows(step: PreviewStep) -> Iterator[tuple[str, str, str]]:
     """Yield the cluster-wide version change if there is one, or else each node's old and new component images."""
     if step.old["version"] != step.new["version"]:
         yield step.old["version"], step.new["version"], ""

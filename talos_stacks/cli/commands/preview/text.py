@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.merged import APPLIES_MANIFESTS
-from talos_stacks.cli.commands.preview.pulumi_preview import Step
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.erasures import leading_erasures
@@ -179,7 +179,7 @@ def _resource_rows(preview: Preview) -> Iterator[str]:
             yield from (f"{DETAIL}{line}" for line in describe_change(machines[step.node_name]))
 
 
-def _name_of(step: Step) -> str:
+def _name_of(step: PreviewStep) -> str:
     """Return a resource's name. Pulumi calls every pool "pool", so that gets its name in Proxmox VE."""
     if step.kind == POOL:
         return str((step.new or step.old).get("poolId", step.name))

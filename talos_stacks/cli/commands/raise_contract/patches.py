@@ -34,7 +34,7 @@ _LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")
 
 
 @dataclass(frozen=True)
-class Task:
+class ManualEdit:
     """Something in a patch that is left to the user."""
 
     location: str
@@ -46,7 +46,7 @@ class Task:
     """The part of the config that can stay in v1alpha1 fields instead."""
 
     @classmethod
-    def of_step(cls, location: str, step: ManualStep) -> "Task":
+    def of_step(cls, location: str, step: ManualStep) -> "ManualEdit":
         """Return the task for a field that cannot be converted."""
         return cls(location, str(step), step.is_required, part=part_of(step.path))
 
@@ -56,7 +56,7 @@ class PatchChanges:
     """The rewritten files, and what is left to the user."""
 
     edits: list[Edit] = field(default_factory=list)
-    tasks: list[Task] = field(default_factory=list)
+    tasks: list[ManualEdit] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -112,7 +112,7 @@ class PatchPlanner:
 
     def _new_form(
         self, source: str, template: str, options: RewriteOptions, obstacle: str, *, is_imported: bool
-    ) -> tuple[str | None, list[Task]]:
+    ) -> tuple[str | None, list[ManualEdit]]:
         """Return a file's new form if the command may write one, and what is left to the user."""
         current = form_for(template, options.contract)
         plain = as_plain(current)
@@ -137,7 +137,9 @@ class PatchPlanner:
             return f"has the same name as {twin}"
         return f"is also used by {join_names(newer_stacks)}, whose configs must not change" if newer_stacks else ""
 
-    def _tasks_of_renderings(self, source: str, template: str, options: RewriteOptions, obstacle: str) -> list[Task]:
+    def _tasks_of_renderings(
+        self, source: str, template: str, options: RewriteOptions, obstacle: str
+    ) -> list[ManualEdit]:
         """List what a file still renders in the old form, with the new form of the first such rendering."""
         renderings = {
             patch.text: (node, patch)
@@ -156,12 +158,12 @@ class PatchPlanner:
             form = "new form" if suggestion is not None else f"new form, as rendered for {node},"
             text = rewrite.template if suggestion is None else suggestion
             message = f"{obstacle or 'is a template'}; its {form} is{':' if text else ' empty'}"
-            tasks.append(Task(project_path(source), message, rewrite.is_required, text))
+            tasks.append(ManualEdit(project_path(source), message, rewrite.is_required, text))
         return tasks
 
 
-def _manual_tasks(patch: Patch, rewrite: Rewrite) -> list[Task]:
-    return [Task.of_step(f"{patch.file}:{patch.line(line)}", step) for line, step in rewrite.manual]
+def _manual_tasks(patch: Patch, rewrite: Rewrite) -> list[ManualEdit]:
+    return [ManualEdit.of_step(f"{patch.file}:{patch.line(line)}", step) for line, step in rewrite.manual]
 
 
 def _file(old: File, template: str) -> File:

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.raise_contract.files import Edit, File, write
 from talos_stacks.cli.commands.raise_contract.imported import derivable_files, replacing_edits
 from talos_stacks.cli.commands.raise_contract.node_masks import node_mask_edits
 from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack, other_stacks
-from talos_stacks.cli.commands.raise_contract.patches import PatchChanges, PatchPlanner, Task
+from talos_stacks.cli.commands.raise_contract.patches import ManualEdit, PatchChanges, PatchPlanner
 from talos_stacks.cli.commands.raise_contract.stack_file import (
     with_contract,
     with_declined_defaults,
@@ -47,14 +47,14 @@ class RaisePlan:
     contract: Contract
     accepted_names: Sequence[str]
     edits: Sequence[Edit] = ()
-    tasks: Sequence[Task] = ()
+    tasks: Sequence[ManualEdit] = ()
     declined: Sequence[NewDefault] = ()
     differences: Sequence[Difference] = ()
     errors: Sequence[str] = ()
     """What `check` would report about the result, and the other stacks that it would change."""
     warnings: Sequence[str] = ()
     """The warnings that are new."""
-    kept: Sequence[Task] = ()
+    kept: Sequence[ManualEdit] = ()
     """The fields for which a part of the config stays in its old form."""
 
     @property
@@ -197,7 +197,7 @@ class _Planner:
         planner = PatchPlanner(stack.folder, old.versions.contract, self._render(text), self.meanings, self.others)
         patches = planner.plan(options, imported.files if imported else ())
         for step, nodes in imported.unconverted(options.contract).items() if imported else ():
-            task = Task.of_step(join_names(nodes, limit=3), step)
+            task = ManualEdit.of_step(join_names(nodes, limit=3), step)
             if task.part not in options.kept_parts:
                 patches.tasks.append(task)
         return text, patches

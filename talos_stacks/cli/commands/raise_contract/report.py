@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from talos_stacks.cli.commands.raise_contract.files import Edit
-from talos_stacks.cli.commands.raise_contract.patches import Task
+from talos_stacks.cli.commands.raise_contract.patches import ManualEdit
 from talos_stacks.cli.commands.raise_contract.plan import RaisePlan
 from talos_stacks.cli.commands.update.report import diff_lines, section
 from talos_stacks.cli.output.terminal import colorize
@@ -20,8 +20,8 @@ from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_hidden, is_machine_secret
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
-from talos_stacks.pulumi_cli.hints import address_command
-from talos_stacks.pulumi_cli.wrapping import keep_whole
+from talos_stacks.pulumi_cli.console.hints import address_command
+from talos_stacks.pulumi_cli.console.wrapping import keep_whole
 
 _GUIDE = "docs/how-to/raise-contract.md"
 _HIDDEN = "***"
@@ -94,7 +94,7 @@ def _edit_lines(edit: Edit) -> Iterator[str]:
     yield from diff_lines(edit.old.content or b"", edit.new.content, context=2 * edit.old.name.startswith("patches/"))
 
 
-def _task_lines(tasks: Iterable[Task]) -> Iterator[str]:
+def _task_lines(tasks: Iterable[ManualEdit]) -> Iterator[str]:
     for task in tasks:
         yield f"{task.location}: {task.message}"
         yield from (keep_whole(f"  {line}") for line in task.replacement.splitlines())

@@ -12,7 +12,7 @@ from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Topology
 from talos_stacks.topology.contract_raise import declinable_defaults, proven_since, raise_record
 from talos_stacks.topology.stackfile.document import StackDocument
-from talos_stacks.trees import walk
+from talos_stacks.utilities.trees import walk
 
 
 def _cluster_path(text: str) -> Path:

@@ -22,9 +22,10 @@ from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, check_rebuildable
-from talos_stacks.pulumi_cli import port_access, recover
 from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
-from talos_stacks.pulumi_cli.port_forwards import Purpose
+from talos_stacks.pulumi_cli.ports import port_access
+from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
+from talos_stacks.pulumi_cli.recovery import recover
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, NO_STACK
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens

@@ -10,7 +10,6 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
-from talos_stacks import terminal_clock
 from talos_stacks.cli.commands.status.collect import observe_cluster
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
@@ -35,6 +34,7 @@ from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.utilities import terminal_clock
 
 _COLUMNS = (
     *("name", "role", "version", "schematic", "stage", "ready", "etcd", "time", "kubelet", "cordoned"),

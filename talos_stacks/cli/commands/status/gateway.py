@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from talos_stacks.health.node_status import NodeReport
-from talos_stacks.pulumi_cli import port_forwards
-from talos_stacks.pulumi_cli.gateway import PortForwardError
+from talos_stacks.pulumi_cli.ports import port_forwards
+from talos_stacks.pulumi_cli.ports.gateway import PortForwardError
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Topology
 

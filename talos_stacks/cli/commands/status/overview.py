@@ -27,7 +27,7 @@ from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.settings import storage_for
 from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.pulumi_cli.hints import address_hints_to
+from talos_stacks.pulumi_cli.console.hints import address_hints_to
 from talos_stacks.topology import Topology
 
 Row = dict[str, Any]

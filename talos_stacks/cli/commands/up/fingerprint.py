@@ -11,7 +11,7 @@ from typing import Self
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.file_digests import digest_each_file
+from talos_stacks.pulumi_cli.saved_plans.file_digests import digest_each_file
 from talos_stacks.pulumi_state import StateIndex, StateResource
 
 _FRESH_MINUTES = 10

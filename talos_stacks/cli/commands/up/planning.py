@@ -28,11 +28,11 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
-from talos_stacks.pulumi_cli.credentials import store_credentials
-from talos_stacks.pulumi_cli.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.pulumi_cli.erasure.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.flags import without_flag
+from talos_stacks.pulumi_cli.provider_credentials.credentials import store_credentials
 from talos_stacks.pulumi_cli.replace_targets import named_for_replacement, tolerating_deletion
-from talos_stacks.pulumi_cli.saved_erasures import require_saved
+from talos_stacks.pulumi_cli.saved_plans.saved_erasures import require_saved
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 

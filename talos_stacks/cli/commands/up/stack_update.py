@@ -27,11 +27,11 @@ from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.health.polling import assume
 from talos_stacks.program_report.model import OpenRecord
-from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.flags import flag_values, without_flag
 from talos_stacks.pulumi_cli.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.port_access import closing_ports_if_locked
+from talos_stacks.pulumi_cli.ports.port_access import closing_ports_if_locked
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_cli.stack_errors import LOCKED
 from talos_stacks.pulumi_state import StateIndex

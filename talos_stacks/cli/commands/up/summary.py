@@ -12,11 +12,11 @@ from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.findings import join_names
 from talos_stacks.progress import ProgressEvent
 from talos_stacks.project import find_project
-from talos_stacks.pulumi_cli.credential_hints import credential_hints
-from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.hints import address_command
+from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.console.hints import address_command
+from talos_stacks.pulumi_cli.console.wrapping import keep_whole, wrap
 from talos_stacks.pulumi_cli.offline_hosts import next_steps
-from talos_stacks.pulumi_cli.wrapping import keep_whole, wrap
+from talos_stacks.pulumi_cli.provider_credentials.credential_hints import credential_hints
 
 _TITLE_WIDTH = 14
 _OUTCOMES = {0: "succeeded", INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "stopped at its time limit"}

@@ -16,7 +16,6 @@ from contextlib import contextmanager, nullcontext
 from enum import Enum
 from pathlib import Path
 
-from talos_stacks import terminal_clock
 from talos_stacks.cli.commands.new.requirements import package_of, release_pins
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import (
@@ -27,6 +26,7 @@ from talos_stacks.cli.project.environment import (
 from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.project import PACKAGE
 from talos_stacks.project.install_packages import install
+from talos_stacks.utilities import terminal_clock
 
 _VENV = ".venv"
 _BUILDS = ".venvs"

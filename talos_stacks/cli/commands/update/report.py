@@ -12,7 +12,7 @@ from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import URL_CREDENTIALS, plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
-from talos_stacks.pulumi_cli.wrapping import keep_whole
+from talos_stacks.pulumi_cli.console.wrapping import keep_whole
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml", ".github/")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""

@@ -26,7 +26,7 @@ CLUSTER = "cluster"
 """The row for steps that belong to no single node."""
 
 
-class Step(NamedTuple):
+class StepLabel(NamedTuple):
     """The description of a step while it runs and after it. A gated step first waits for its rollout slot."""
 
     running: str
@@ -35,20 +35,20 @@ class Step(NamedTuple):
 
 
 _PLANNED_STEPS = {
-    StepKind.REMOVAL: Step("leaving the cluster", "left the cluster"),
-    StepKind.KUBEADM_REMOVAL: Step("leaving the kubeadm cluster", "left the kubeadm cluster"),
-    StepKind.JOIN: Step("configuring", "configured"),
-    StepKind.MOVE: Step("moving", "moved"),
-    StepKind.MACHINE: Step("changing the machine", "machine changed", True),
-    StepKind.UPGRADE: Step("upgrading", "runs Talos {version}", True),
-    StepKind.KUBERNETES: Step("upgrading Kubernetes", "runs Kubernetes {version}"),
-    StepKind.CONFIG: Step("reconfiguring", "reconfigured", True),
+    StepKind.REMOVAL: StepLabel("leaving the cluster", "left the cluster"),
+    StepKind.KUBEADM_REMOVAL: StepLabel("leaving the kubeadm cluster", "left the kubeadm cluster"),
+    StepKind.JOIN: StepLabel("configuring", "configured"),
+    StepKind.MOVE: StepLabel("moving", "moved"),
+    StepKind.MACHINE: StepLabel("changing the machine", "machine changed", True),
+    StepKind.UPGRADE: StepLabel("upgrading", "runs Talos {version}", True),
+    StepKind.KUBERNETES: StepLabel("upgrading Kubernetes", "runs Kubernetes {version}"),
+    StepKind.CONFIG: StepLabel("reconfiguring", "reconfigured", True),
 }
 _OPERATIONS = {"create-replacement": "create", "delete-replaced": "delete"}
 _NODE_STEPS = {
-    **{(machine, "create"): Step("creating the machine", "machine created") for machine in tokens.MACHINES},
+    **{(machine, "create"): StepLabel("creating the machine", "machine created") for machine in tokens.MACHINES},
     **{(machine, "update"): _PLANNED_STEPS[StepKind.MACHINE] for machine in tokens.MACHINES},
-    **{(machine, "delete"): Step("deleting the machine", "machine deleted") for machine in tokens.MACHINES},
+    **{(machine, "delete"): StepLabel("deleting the machine", "machine deleted") for machine in tokens.MACHINES},
     (tokens.RELEASE, "update"): _PLANNED_STEPS[StepKind.UPGRADE],
     (tokens.CONFIGURATION_APPLY, "create"): _PLANNED_STEPS[StepKind.JOIN],
     (tokens.CONFIGURATION_APPLY, "update"): _PLANNED_STEPS[StepKind.CONFIG],
@@ -57,11 +57,14 @@ _NODE_STEPS = {
     (tokens.DEPARTURE, "create"): _PLANNED_STEPS[StepKind.KUBEADM_REMOVAL],
 }
 _CLUSTER_STEPS = {
-    (tokens.BOOTSTRAP, "create"): Step("bootstrapping etcd", "etcd bootstrapped"),
-    (tokens.KUBECONFIG, "create"): Step("waiting until all nodes are healthy", "healthy"),
+    (tokens.BOOTSTRAP, "create"): StepLabel("bootstrapping etcd", "etcd bootstrapped"),
+    (tokens.KUBECONFIG, "create"): StepLabel("waiting until all nodes are healthy", "healthy"),
     (tokens.KUBERNETES, "update"): _PLANNED_STEPS[StepKind.KUBERNETES],
-    (tokens.MANIFESTS, "update"): Step("applying the manifests", "manifests applied"),
-    **{(tokens.ROTATION, operation): Step("rotating secrets", "secrets rotated") for operation in ("create", "update")},
+    (tokens.MANIFESTS, "update"): StepLabel("applying the manifests", "manifests applied"),
+    **{
+        (tokens.ROTATION, operation): StepLabel("rotating secrets", "secrets rotated")
+        for operation in ("create", "update")
+    },
 }
 _IMPORTS = {
     _PLANNED_STEPS[StepKind.JOIN].running: "imported",
@@ -86,7 +89,7 @@ class Row:
 
     name: str
     done: list[str] = field(default_factory=list)
-    running: dict[str, Step] = field(default_factory=dict)
+    running: dict[str, StepLabel] = field(default_factory=dict)
     """The steps that Pulumi has begun, by URN."""
     activity: str = ""
     """What the latest message says that the node does or waits for."""
@@ -178,14 +181,14 @@ class Progress:
             if operation not in _VERBS or not state.get("custom") or token.partition(":")[0] in tokens.NODE_PACKAGES:
                 return
             kind, (running, done) = describe_kind(token.rpartition(":")[2]), _VERBS[operation]
-            step = Step(f"{running} the {kind}", f"{kind} {done}")
+            step = StepLabel(f"{running} the {kind}", f"{kind} {done}")
         if operation == "delete" and is_retained and token.partition(":")[0] not in tokens.NODE_PACKAGES:
             # Pulumi reports a deletion, but leaves the resource on the platform.
             kind = describe_kind(token.rpartition(":")[2])
-            step = Step(f"dropping the {kind} from the state", f"{kind} dropped from the state")
+            step = StepLabel(f"dropping the {kind} from the state", f"{kind} dropped from the state")
         row = self._owners[urn] = self._row(name)
         if step is _PLANNED_STEPS[StepKind.CONFIG] and name in self._only_new_images:
-            step = Step("recording its images", "", is_gated=True)  # the end of its upgrade, not a step of its own
+            step = StepLabel("recording its images", "", is_gated=True)  # the end of its upgrade, not a step of its own
         elif step.running not in row.queued:
             row.queued.append(step.running)
         row.running[urn] = step._replace(done=step.done.format(version=(state.get("inputs") or {}).get("version")))
@@ -212,7 +215,7 @@ class Progress:
             if row is owner or row.reporter == urn or (owner and row.is_bystander):
                 row.activity = ""
 
-    def _record_paused_upgrade(self, step: Step) -> None:
+    def _record_paused_upgrade(self, step: StepLabel) -> None:
         """A Kubernetes upgrade pauses only before a batch of kubelets, so all that it has begun is finished."""
         for name, components in self._upgraded.items():
             row = self.rows[name]
@@ -257,7 +260,7 @@ def name_width(names: Iterable[str]) -> int:
     return max((len(name) for name in names if len(name) <= _NAME_WIDTH), default=0)
 
 
-def _describe_failure(row: Row, step: Step, error: str) -> str:
+def _describe_failure(row: Row, step: StepLabel, error: str) -> str:
     """Return what was going on when a step failed, or "" if it never left the queue."""
     if is_consequence(error) or is_time_limit(error):
         return ""

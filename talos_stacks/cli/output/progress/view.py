@@ -17,8 +17,8 @@ from talos_stacks.cli.output.progress.rows import Progress, Row, name_width
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
-from talos_stacks.private_keys import redact_keys
-from talos_stacks.pulumi_cli.wrapping import wrap
+from talos_stacks.pulumi_cli.console.wrapping import wrap
+from talos_stacks.utilities.private_keys import redact_keys
 
 _REFRESH_SECONDS = 0.2
 

@@ -3,7 +3,10 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.findings import Finding, Location
+from talos_stacks.clients.kubernetes.nodes import ZONE_LABEL
+from talos_stacks.findings import Finding, Location, join_names
+from talos_stacks.machinery.values import get
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight import (
     addons,
@@ -17,12 +20,43 @@ from talos_stacks.migration.kubeadm.preflight import (
     local_api,
     machines,
     settings,
-    storage,
     token,
     workload_ports,
 )
-from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity, apply_waivers
+from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity, apply_waivers, warning
+from talos_stacks.migration.kubeadm.storage import LONGHORN_GUIDE, longhorn_managers, missing_for_longhorn
+from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
+
+_PROXMOX_DRIVER = "csi.proxmox.sinextra.dev"
+
+
+def check_longhorn(cluster: PreflightCluster) -> Iterator[Problem]:
+    """Warn about what Longhorn needs on Talos. Patches may provide it in ways that the stack file does not show."""
+    for manager in longhorn_managers(cluster):
+        if missing := missing_for_longhorn(cluster.plan.topology):
+            message = f"on Talos, Longhorn needs {join_names(missing)}"
+            yield warning(location_of(manager), message, f"add that to the stack ({LONGHORN_GUIDE})", name_of(manager))
+
+
+def check_proxmox_zones(cluster: PreflightCluster) -> Iterator[Problem]:
+    """Find successors whose zone label will not name their VM's host, which is how the driver finds the VM."""
+    topology = cluster.plan.topology
+    has_driver = any(name_of(driver) == _PROXMOX_DRIVER for driver in cluster.all("CSIDriver"))
+    if not (has_driver and topology and topology.migration and isinstance(topology.platform, ProxmoxSettings)):
+        return
+    successors = {node.replaces: node for node in (*topology.nodes, *topology.migration.later)}
+    for old in kubeadm_node_objects(cluster):
+        successor = successors.get(name_of(old))
+        if successor is None or get(old.value, "spec", "providerID"):  # A cloud controller sets the label.
+            continue
+        zone, host = successor.zone or labels_of(old).get(ZONE_LABEL), topology.platform.host_of(successor)
+        if zone and zone != host:
+            message = (
+                f"{successor.name} gets the zone {zone} but runs on {host}, so the Proxmox CSI driver cannot find it"
+            )
+            hint = f"set `host: {zone}` for {successor.name}, or give it the label {ZONE_LABEL}: {host} in a patch"
+            yield warning(location_of(old, "labels"), message, hint, name_of(old))
 
 
 @dataclass(frozen=True)
@@ -79,9 +113,9 @@ CHECKS: Mapping[str, Check] = {
     "host-ports": Check(workload_ports.check_host_ports, "Talos workers accept traffic to host ports (`up` only)"),
     "cloud-provider": Check(cloud.check_provider, "Nodes are named after their servers and initialized by the cloud"),
     "cinder-driver": Check(cloud.check_cinder, "the Cinder CSI driver can find each Node's server"),
-    "longhorn": Check(storage.check_longhorn, "the Talos nodes have what Longhorn needs"),
+    "longhorn": Check(check_longhorn, "the Talos nodes have what Longhorn needs"),
     "proxmox-zone": Check(
-        storage.check_proxmox_zones, "each node's zone label names its host, for the Proxmox CSI driver (`up` only)"
+        check_proxmox_zones, "each node's zone label names its host, for the Proxmox CSI driver (`up` only)"
     ),
     "clock": Check(machines.check_clocks, "the clocks of the control plane nodes are synchronized"),
     "node-ports": Check(machines.check_ports, "kubeadm and Talos nodes can reach each other"),

@@ -14,8 +14,8 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
-from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.trees import walk
+from talos_stacks.utilities.ports import KUBERNETES_API_PORT
+from talos_stacks.utilities.trees import walk
 
 _API_PORT = str(KUBERNETES_API_PORT)
 _KUBEPRISM_PORT = "7445"

@@ -9,7 +9,7 @@ from talos_stacks.simulator.fake_providers.openstack.functions import functions
 KINDS = (
     *(network.Network, network.Subnet, network.Router, network.RouterInterface, network.FloatingIpAssociate),
     *(port.SecGroup, port.SecGroupRule, port.Port, port.PortSecGroupAssociate),
-    *(image.Image, server.ServerGroup, server.Server, volume.Volume, volume.VolumeAttach),
+    *(image.Image, server.ServerGroup, server.NovaServer, volume.Volume, volume.VolumeAttach),
     *(balancer.LoadBalancer, balancer.Listener, balancer.Pool, balancer.Monitor, balancer.Member),
 )
 """The simulated resource types."""

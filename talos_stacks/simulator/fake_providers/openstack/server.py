@@ -47,7 +47,7 @@ class ServerGroup(OpenStackResource):
         return {"members": [key for key, entry in inventory.items() if entry.get("group") == resource_id]}
 
 
-class Server(OpenStackResource):
+class NovaServer(OpenStackResource):
     """A server on one port."""
 
     schema, kind = package.SERVER, "server"

@@ -20,7 +20,7 @@ from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 KINDS = (
     *(network.Vpc, network.PrivateNetwork, network.Address, network.PublicGateway, network.GatewayNetwork, port.Port),
     *(image.Bucket, image.Snapshot, image.Image, volume.Volume),
-    *(placement.PlacementGroup, server.Server, server.PrivateNic),
+    *(placement.PlacementGroup, server.InstanceServer, server.PrivateNic),
     *(balancer.LoadBalancer, balancer.Backend, balancer.Frontend),
     *(database.Instance, database.Database, database.User, database.Privilege),
     *(secret.Secret, secret.Version, registry.Namespace),

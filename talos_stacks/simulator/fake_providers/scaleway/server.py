@@ -34,7 +34,7 @@ _PROTECTED = "server is protected"
 _MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
 
 
-class Server(ScalewayResource):
+class InstanceServer(ScalewayResource):
     """An Instance. It starts when it is created, but is unreachable until it has a private NIC."""
 
     schema, kind = package.SERVER, "server"

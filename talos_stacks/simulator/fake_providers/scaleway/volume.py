@@ -5,7 +5,7 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.resource import ScalewayResource
-from talos_stacks.simulator.fake_providers.scaleway.server import Server, describe_disks
+from talos_stacks.simulator.fake_providers.scaleway.server import InstanceServer, describe_disks
 from talos_stacks.simulator.fake_providers.values import Properties
 
 
@@ -29,7 +29,9 @@ class Volume(ScalewayResource):
         updated = await super().update(resource_id, state, planned, inputs)
         with self._cloud.transaction() as inventory:
             users = [
-                key for key, entry in inventory.items() if entry["kind"] == Server.kind and resource_id in entry["uses"]
+                key
+                for key, entry in inventory.items()
+                if entry["kind"] == InstanceServer.kind and resource_id in entry["uses"]
             ]
         for server_id in users:
             await self._cloud.update_disks(server_id, describe_disks)

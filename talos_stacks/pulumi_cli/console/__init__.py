@@ -1,0 +1,1 @@
+"""How the commands start, stop and print: errors, help, line breaks, encodings and hints."""

@@ -1,0 +1,1 @@
+"""Find and describe the data that an update erases."""

@@ -1,0 +1,1 @@
+"""Keep the credentials of the providers in the state current."""
