@@ -75,7 +75,7 @@ def test_talos_api_is_never_reached_through_the_vip(cluster: Rehearsal) -> None:
 
 
 @pytest.mark.exhaustive
-def test_adding_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
+def test_adding_and_retiring_a_worker_change_only_that_worker(cluster: Rehearsal) -> None:
     cluster.topology["nodes"].append(cluster.topology["nodes"][-1] | WORKER_3)
     cluster.save()
     created = {f"{kind} lab-worker-03" for kind in ("Membership", "Release", "ConfigurationApply")}
@@ -84,9 +84,6 @@ def test_adding_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
     cluster.up()
     assert cluster.machines_with("configuration", since) == ["lab-worker-03"]
 
-
-@pytest.mark.exhaustive
-def test_retiring_a_worker_changes_only_that_worker(cluster: Rehearsal) -> None:
     cluster.topology["nodes"][-1]["retire"] = True
     cluster.save()
     steps = resource_steps(cluster)

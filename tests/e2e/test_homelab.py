@@ -136,18 +136,25 @@ def test_unhealthy_worker_is_resized_first_even_with_parallel_1(homelab: Rehears
     assert [entry["machine"] for entry in homelab.journal("boot")[before:]] == [unhealthy, healthy]
 
 
-def test_nodes_join_while_another_is_resized_in_one_update(homelab: Rehearsal) -> None:
+@pytest.fixture(scope="module")
+def more_nodes(homelab: Rehearsal) -> None:
+    """Add two control planes and a worker, and resize another worker in the same update."""
     node: Json = {"name": "talos-worker-02", "role": "worker", "address": "192.168.1.132", "cores": 2, "memory": 4096}
     node["diskEncryption"] = {"nodeID": True, "passphrase": "diskPassphrase"}
     homelab.topology["nodes"] += [*EXTRA_CONTROL_PLANES, node]
     homelab.node("talos-worker-01")["memory"] += 1024
     homelab.save()
     homelab.up()
+
+
+@pytest.mark.usefixtures("more_nodes")
+def test_nodes_join_while_another_is_resized_in_one_update(homelab: Rehearsal) -> None:
     names = {node["name"] for node in homelab.topology["nodes"]}
     eventually(lambda: {entry["machine"] for entry in homelab.journal("kubelet-joined")} == names, what="every kubelet")
     assert "passphrase: lab-" in homelab.configurations()["talos-worker-02"]
 
 
+@pytest.mark.usefixtures("more_nodes")
 def test_node_of_a_deleted_vm_rejoins_in_the_update_that_creates_the_vm(homelab):
     with Store(homelab.run.folder / "proxmox.json").transaction() as proxmox:
         control.delete_machine(proxmox["vms"].pop("132")["uuid"], at=homelab.run.socket)
@@ -182,6 +189,7 @@ def test_replaced_vm_is_configured_again(homelab: Rehearsal) -> None:
     assert homelab.steps() == {}
 
 
+@pytest.mark.usefixtures("more_nodes")
 def test_control_plane_leaves_etcd_before_its_vm_is_replaced(homelab: Rehearsal) -> None:
     """The other control planes are resized in the same update, one at a time."""
     name = "talos-controlplane-02"
@@ -207,6 +215,7 @@ def test_control_plane_leaves_etcd_before_its_vm_is_replaced(homelab: Rehearsal)
     assert homelab.journal("violation") == []
 
 
+@pytest.mark.usefixtures("more_nodes")
 def test_retired_nodes_are_announced_and_their_vms_deleted(homelab: Rehearsal) -> None:
     retiring = {"talos-controlplane-03", "talos-worker-02"}
     for name in retiring:

@@ -106,17 +106,24 @@ def test_deleted_node_entries_are_rejected_together_by_name(cluster: Rehearsal) 
     assert len(cluster.journal("configuration")) == configured
 
 
-def test_control_planes_and_worker_join_through_the_firewall(cluster: Rehearsal) -> None:
+@pytest.fixture(scope="module")
+def more_nodes(cluster: Rehearsal) -> None:
+    """Enable the firewall, and then add two control planes and a worker."""
     cluster.topology["firewall"] = {"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]}
     cluster.save()
     assert re.search("cannot check the pod network: .*the lab creates pods only with", cluster.up())
     cluster.topology["nodes"] += map(new_node, ("lab-controlplane-04", "lab-controlplane-05", "lab-worker-03"))
     cluster.save()
     cluster.up()
+
+
+@pytest.mark.usefixtures("more_nodes")
+def test_control_planes_and_worker_join_through_the_firewall(cluster: Rehearsal) -> None:
     assert {"lab-controlplane-04", "lab-controlplane-05"} <= {*cluster.machines_with("etcd-voting")}
     wait_for_nodes(cluster)
 
 
+@pytest.mark.usefixtures("more_nodes")
 def test_retirement_keeps_safe_order_across_a_kill(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
     cluster.node("lab-controlplane-01")["retire"] = cluster.node("lab-worker-03")["retire"] = True
@@ -142,6 +149,7 @@ def test_retirement_keeps_safe_order_across_a_kill(cluster: Rehearsal) -> None:
     assert_converged(cluster)
 
 
+@pytest.mark.usefixtures("more_nodes")
 def test_dead_control_plane_is_removed_before_changes_that_it_blocks(cluster: Rehearsal) -> None:
     """No control plane may reboot, and none can join, while an etcd member is down."""
     since, dead = len(cluster.journal()), "lab-controlplane-05"
@@ -160,15 +168,6 @@ def test_dead_control_plane_is_removed_before_changes_that_it_blocks(cluster: Re
     assert_converged(cluster)
 
 
-@pytest.fixture(scope="module")
-def four_control_planes(cluster: Rehearsal) -> None:
-    """Add a fourth control plane, unless the tests above have run and left one."""
-    if len(names_with_role(cluster, "controlplane")) < 4:
-        cluster.topology["nodes"].append(new_node("lab-controlplane-07"))
-        cluster.save()
-        cluster.up()
-
-
 def test_replace_command_resets_and_rejoins_control_plane(cluster: Rehearsal) -> None:
     name, since = "lab-controlplane-02", len(cluster.journal())
     cluster.cli("replace", name, "--yes")
@@ -177,7 +176,7 @@ def test_replace_command_resets_and_rejoins_control_plane(cluster: Rehearsal) ->
     assert_converged(cluster)
 
 
-@pytest.mark.usefixtures("four_control_planes")
+@pytest.mark.usefixtures("more_nodes")
 @pytest.mark.parametrize(
     ("role", "kill_after", "is_dead"),
     [

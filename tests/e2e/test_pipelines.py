@@ -1,4 +1,4 @@
-"""The GitLab and GitHub pipelines, from a merge request to the nodes. The tests run in order on one cluster."""
+"""The GitLab and GitHub pipelines, from a merge request to the nodes."""
 
 import json
 import shlex
@@ -32,7 +32,7 @@ PATCH_FILE = "patches/worker/70-own.yaml"
 SECRET_PATCH = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     """A checkout as a CI job has it, with its cluster deployed."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("pipelines"))
@@ -42,12 +42,6 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal.patch("worker/71-secret.yaml.j2", SECRET_PATCH)
     with rehearsal.deployed():
         yield rehearsal
-
-
-@pytest.fixture(scope="module")
-def secrets(lab: Rehearsal) -> dict[bytes, str]:
-    """The secrets that no job may show. Tests add to those of the new cluster."""
-    return secrets_of(lab)
 
 
 EXPOSED: list[tuple[str, bytes]] = []
@@ -70,9 +64,17 @@ def backend_files(lab: Rehearsal) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in (lab.run.folder / "state").rglob("*") if path.is_file()}
 
 
-@pytest.mark.usefixtures("secrets")
-def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsal, tmp_path: Path) -> None:
+def test_merge_request_is_applied_and_drift_is_reported_without_exposing_a_secret(
+    lab: Rehearsal, tmp_path: Path
+) -> None:
     or_skip(gitlab_ci_local)
+    secrets = secrets_of(lab)
+    assert_merge_request_gets_one_comment_and_merge_applies_the_plan(lab, tmp_path)
+    assert_drift_job_opens_an_issue(lab, secrets, tmp_path)
+    assert_no_artifact_contains_a_secret(lab, secrets)
+
+
+def assert_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsal, tmp_path: Path) -> None:
     lab.pulumi("config", "set", "--secret", "own", token_hex(16))
     checkout = lab.project
     shutil.copy(CHECKOUT / ".gitignore", checkout)
@@ -129,8 +131,7 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
     assert changed == {"lab-worker-01", "lab-worker-02"}
 
 
-def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp_path: Path) -> None:
-    or_skip(gitlab_ci_local)
+def assert_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp_path: Path) -> None:
     result, texts = run_job(lab, tmp_path, *SCHEDULED, "drift: [--all]", host="gitlab")
     assert (result.returncode, texts) == (0, {}), result.stdout + result.stderr
     text = lab.configurations()["lab-worker-01"].replace("SeccompProfileEnabled: true", "SeccompProfileEnabled: false")
@@ -148,7 +149,7 @@ def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp
     assert 'machine.sysctls["vm.own"] (secret): changed' in issue["body"]
 
 
-def test_no_pipeline_artifact_contains_a_secret(lab: Rehearsal, secrets: dict[bytes, str]) -> None:
+def assert_no_artifact_contains_a_secret(lab: Rehearsal, secrets: dict[bytes, str]) -> None:
     stack = read("lab", lab.project)
     page = html_summary.write(lab.run, stack, html_summary.RehearsalInputs.of(stack, "HEAD"), Outcome(Kind.CHANGE))
     assert page is not None

@@ -108,14 +108,12 @@ def test_sigterm_ends_an_apply_of_plain_pulumi(lab):
     assert code != 0 and "SIGTERM received" in output, output
 
 
-def test_local_program_upgrades_kubernetes(lab):
+def test_local_program_upgrades_kubernetes_and_exclude_then_skips_one_node(lab):
     lab.topology["versions"]["kubernetes"] = NEXT_KUBERNETES_PATCH
     lab.write()
     assert lab.call(automation.run_local, str(lab.run.project)).keys() == {"same", "update"}
     assert all(f"kubelet:{NEXT_KUBERNETES_PATCH}" in config for config in lab.configurations().values())
 
-
-def test_exclude_skips_one_node_after_a_kubernetes_upgrade(lab):
     since = change_configs(lab, "worker")
     change_configs(lab, "controlplane")
     lab.up("--exclude", f"**:ConfigurationApply::{CONTROL_PLANE}")

@@ -58,7 +58,7 @@ def test_reboot_of_one_of_two_voters_is_always_rejected(cluster: Rehearsal) -> N
     assert "remove-member" not in output and cluster.journal("violation") == []
 
 
-def test_wiped_member_rejoins_and_the_change_continues(cluster: Rehearsal) -> None:
+def test_wiped_member_rejoins_and_two_control_planes_reboot_only_with_accept_quorum_loss(cluster: Rehearsal) -> None:
     cluster.call(wipe_ephemeral, cluster.talosconfig(), cluster.node(NAMES[2])["address"])
     cluster.topology["rollout"] = {"applyMode": "reboot", "timeout": LONG_TIMEOUT}
     cluster.save()
@@ -66,8 +66,6 @@ def test_wiped_member_rejoins_and_the_change_continues(cluster: Rehearsal) -> No
     assert {entry["machine"] for entry in applied} >= set(NAMES[:2])
     assert cluster.journal("violation") == []
 
-
-def test_two_control_planes_reboot_only_with_accept_quorum_loss(cluster: Rehearsal) -> None:
     remove_third_member(cluster)
     removed = cluster.topology["nodes"].pop(2)
     cluster.save()

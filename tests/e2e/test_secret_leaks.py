@@ -90,14 +90,14 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[WatchedStack]:
         stack.rehearsal.start()
         try:
             stack.import_kubeadm_secrets(tmp_path_factory.mktemp("token") / "token")
+            with stack.rehearsal.confirming():
+                stack.pulumi(*UP, "--diff", *VERBOSE)
             yield stack
         finally:
             stack.rehearsal.down()
 
 
 def test_successful_updates_expose_no_secret(watched: WatchedStack) -> None:
-    with watched.rehearsal.confirming():
-        watched.pulumi(*UP, "--diff", *VERBOSE)
     watched.change(1)
     output = watched.pulumi("preview", "--diff", "--non-interactive")
     assert re.search(r"ConfigurationApply: \(update\)[^~]*~ endpoint[^~]*machineConfigurationInput: \[secret\]", output)
@@ -157,6 +157,7 @@ def test_node_cannot_store_a_config_that_holds_a_secret(watched: WatchedStack) -
     (watched.rehearsal.project / "patches/node/lab-worker-01/61-label.yaml").unlink()
     watched.rehearsal.clear("lab-worker-01", "full-disk")
     assert "no space left on device" in output
+    assert watched.leaks() == []
 
 
 def test_secret_of_the_wrong_type_is_reported_by_name(watched: WatchedStack) -> None:
@@ -167,6 +168,7 @@ def test_secret_of_the_wrong_type_is_reported_by_name(watched: WatchedStack) -> 
     message = r"patches/all/61-faulty.yaml.j2:3 \(lab-.*-0\d\): fails with the lab's own value for registryPassword"
     assert re.search(message, output)
     assert "config set --secret registryPassword" in output and "Traceback" not in output
+    assert watched.leaks() == []
 
 
 def test_templates_that_inspect_or_misquote_a_secret_are_rejected(watched: WatchedStack) -> None:
@@ -182,6 +184,7 @@ def test_templates_that_inspect_or_misquote_a_secret_are_rejected(watched: Watch
         (watched.rehearsal.project / "patches" / path).unlink()
     assert re.search(r"patches/worker/61-faulty.yaml.j2:3 \(lab-.*inspects or modifies the value of a secret", output)
     assert "62-broken" in output and "Traceback" not in output
+    assert watched.leaks() == []
 
 
 def test_update_fails_on_an_unreachable_node(watched: WatchedStack) -> None:
@@ -193,10 +196,10 @@ def test_update_fails_on_an_unreachable_node(watched: WatchedStack) -> None:
     watched.rehearsal.power("lab-controlplane-02", "on")
     (error,) = {line.strip() for line in output.splitlines() if line.lstrip().startswith("error: before hook")}
     assert re.search(r"waited \d+ s for ", error) and "127.0.10.12" in error
+    assert watched.leaks() == []
 
 
-def test_failed_updates_exposed_no_secret(watched: WatchedStack) -> None:
-    """Searches the recorded output of the four tests above, and of a rejected destroy."""
+def test_rejected_destroy_exposes_no_secret(watched: WatchedStack) -> None:
     watched.pulumi("destroy", "--yes", "--skip-preview", "--non-interactive", "--diff", *VERBOSE, fails=True)
     assert watched.leaks() == []
 

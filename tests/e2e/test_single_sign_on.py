@@ -147,6 +147,9 @@ def test_person_in_no_group_gets_nothing(people: dict[str, Person]) -> None:
 
 
 def test_audit_log_names_the_person_but_not_the_content(cluster: Rehearsal, people: dict[str, Person]) -> None:
+    output_of(people["rita"].login())
+    error_of(people["rita"].run("kubectl", "get", "--raw=/api/v1/namespaces/talos-access/secrets/operator"))
+    error_of(people["nina"].run("kubectl", "get", "--raw=/api/v1/namespaces/talos-access/secrets/reader"))
     log = talosctl(cluster, NODE, "read", LOG_ON_TALOS)
     events = [event for event in map(json.loads, log.splitlines()) if event["stage"] == "ResponseComplete"]
     secrets = [event for event in events if event.get("objectRef", {}).get("resource") == "secrets"]
@@ -154,7 +157,7 @@ def test_audit_log_names_the_person_but_not_the_content(cluster: Rehearsal, peop
         (event["user"]["username"], event["objectRef"]["name"], event["responseStatus"]["code"])
         for event in secrets
         if event["user"]["username"].endswith("@example.net")
-    ] == [
+    ][-3:] == [
         ("rita@example.net", "reader", 200),
         ("rita@example.net", "operator", 403),
         ("nina@example.net", "reader", 403),
@@ -166,6 +169,7 @@ def test_audit_log_names_the_person_but_not_the_content(cluster: Rehearsal, peop
 
 def test_login_works_after_the_talos_ca_is_rotated(cluster: Rehearsal, people: dict[str, Person]) -> None:
     rita = people["rita"]
+    output_of(rita.login())
     cluster.topology["secrets"]["rotations"] = {"talos": 1}
     cluster.save()
     cluster.up()
@@ -176,6 +180,7 @@ def test_login_works_after_the_talos_ca_is_rotated(cluster: Rehearsal, people: d
 
 def test_removed_group_can_no_longer_log_in(cluster: Rehearsal, people: dict[str, Person]) -> None:
     rita = people["rita"]
+    output_of(rita.login())
     del cluster.topology["talosAccess"]["developers"]
     cluster.save()
     cluster.up()

@@ -210,10 +210,11 @@ def test_failed_image_import_succeeds_after_following_the_hint(staging: Rehearsa
     staging.pulumi(*hint[1].split(), urn, "--yes")
     staging.up()
     assert staging.steps() == {} and len(snapshots(staging)) == 2
+    assert 50023 in {entry["port"] for entry in staging.journal("port-opened")} and open_ports(staging) == set()
 
 
 def test_every_opened_port_is_closed_afterwards(staging: Rehearsal) -> None:
-    assert {entry["port"] for entry in staging.journal("port-opened")} > {50011, 50012, 50013, 50021, 50023, 40005}
+    assert {entry["port"] for entry in staging.journal("port-opened")} > {50011, 50012, 50013, 50021, 40005}
     assert open_ports(staging) == set()
     for address, port in (("172.16.20.11", 50000), ("203.0.113.10", 50011)):
         output = staging.command(sys.executable, "-c", CONNECT_SCRIPT.format(address, port), fails=True)

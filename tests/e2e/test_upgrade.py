@@ -35,6 +35,24 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
         yield rehearsal
 
 
+def upgrade_to(cluster: Rehearsal, *versions: str) -> None:
+    """Install those of the versions that no earlier test has installed."""
+    for version in versions:
+        if version > cluster.topology["versions"]["talos"]:
+            set_talos_version(cluster, version)
+            cluster.up()
+
+
+@pytest.fixture
+def on_talos_1_13(cluster: Rehearsal) -> None:
+    upgrade_to(cluster, "v1.13.10")
+
+
+@pytest.fixture
+def on_talos_1_14(cluster: Rehearsal) -> None:
+    upgrade_to(cluster, "v1.13.10", "v1.14.0")
+
+
 def test_minor_upgrade_takes_control_planes_one_at_a_time_then_workers(cluster: Rehearsal) -> None:
     """The new image has an extension whose service waits for its configuration.
 
@@ -64,6 +82,7 @@ def test_minor_upgrade_takes_control_planes_one_at_a_time_then_workers(cluster: 
     assert_converged(cluster)
 
 
+@pytest.mark.usefixtures("on_talos_1_13")
 def test_next_minor_upgrade_installs_each_node_once(cluster: Rehearsal) -> None:
     since = set_talos_version(cluster, "v1.14.0")
     cluster.up()
@@ -73,6 +92,7 @@ def test_next_minor_upgrade_installs_each_node_once(cluster: Rehearsal) -> None:
 
 
 @pytest.mark.skipif(not TALOSCTL, reason="talosctl is not on PATH")
+@pytest.mark.usefixtures("on_talos_1_14")
 def test_real_talosctl_reports_upgraded_cluster_healthy(cluster: Rehearsal) -> None:
     talosctl(cluster, CONTROL_PLANES[0], "health", "--wait-timeout", "2m")
     members = talosctl(cluster, CONTROL_PLANES[0], "etcd", "members").splitlines()[1:]
@@ -80,6 +100,7 @@ def test_real_talosctl_reports_upgraded_cluster_healthy(cluster: Rehearsal) -> N
     assert talosctl(cluster, WORKERS[0], "get", "machinestatus").split()[-2:] == ["running", "true"]
 
 
+@pytest.mark.usefixtures("on_talos_1_14")
 def test_only_nodes_with_a_boot_time_setting_are_rebooted(cluster: Rehearsal) -> None:
     """Talos 1.14 never reboots for a configuration change, and it would never restart etcd."""
     cluster.patch("controlplane/90-etcd.yaml", "cluster: {etcd: {extraArgs: {election-timeout: '1250'}}}\n")
