@@ -306,6 +306,11 @@ def control_plane(peers: Sequence[Addressable] = ()) -> tuple[Condition, ...]:
     return (API_RESPONDS, TIME, BOOTED, ETCD, etcd_voter(peers), *RUNS_KUBERNETES)
 
 
+def healthy_node(*, is_control_plane: bool) -> tuple[Condition, ...]:
+    """Return the conditions of a healthy node of either role."""
+    return control_plane() if is_control_plane else WORKER
+
+
 def control_plane_checks(control_planes: Sequence[Addressable]) -> list[tuple[Addressable, tuple[Condition, ...]]]:
     """Pair each control plane with its health conditions, using all the others as its peers."""
     return [(node, control_plane([peer for peer in control_planes if peer is not node])) for node in control_planes]

@@ -1,5 +1,5 @@
 """Find, run and recover the Pulumi CLI. This package does not depend on the simulator.
 
-``command`` is the ``talos-stacks-pulumi`` wrapper. ``stack`` runs Pulumi and captures its output, ``tools`` finds or
-builds the binary, and ``recover`` cleans up after an interrupted update.
+``command`` is the ``talos-stacks-pulumi`` wrapper, and ``stack`` runs Pulumi and captures its output. Each subpackage
+has one subject around a run of Pulumi, such as ``tools`` for the binary and ``recovery`` for an interrupted update.
 """

@@ -2,7 +2,7 @@
 
 Pulumi comes from PATH or is built once. A fallback language host is added if there is no real one. The backend
 and the credentials are the user's own. All arguments go to Pulumi, except for the added commands
-``recover`` (``recover.py``), ``plan`` and ``apply`` (``plans.py``).
+``recover`` (``recovery/``), ``plan`` and ``apply`` (``saved_plans/``).
 """
 
 import os

@@ -13,7 +13,7 @@ from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Credentials, address_map
 from talos_stacks.clients.talos.hardware import read_addresses
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import WORKER, Condition, Unmet, control_plane
+from talos_stacks.health.conditions import Condition, Unmet, healthy_node
 from talos_stacks.health.etcd_alarms import active_alarms
 from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, label, wait, warn
@@ -115,7 +115,7 @@ class NodeMove:
 
     async def verify(self) -> None:
         """Wait until the node is healthy, and etcd and Kubernetes know it by its new address."""
-        health = control_plane() if self._move.node.is_controlplane else WORKER
+        health = healthy_node(is_control_plane=self._move.node.is_controlplane)
         if self._peer_url:  # first, because the member may need it to become healthy
             health = (self._peer_url.is_current, *health)
         follows = Condition("etcd and Kubernetes to use the new address", self._find_old_address)

@@ -12,7 +12,7 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import WORKER, Unmet, control_plane
+from talos_stacks.health.conditions import Unmet, healthy_node
 from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, wait, warn
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.errors import OperationError
@@ -83,7 +83,7 @@ class _WipeRun:
         except Exception:
             await leases.abandon(self._machine)
             raise
-        healthy = control_plane() if self._spec.is_control_plane else WORKER
+        healthy = healthy_node(is_control_plane=self._spec.is_control_plane)
         await wait([(self._machine, healthy)], credentials, wait_options=self._wait_options)
         await leases.wait(self._machine, has_restarted=True)
         await self._outage.restore(self._outage.prior)

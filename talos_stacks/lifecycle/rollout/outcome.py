@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.findings import join_names
-from talos_stacks.health.conditions import BOOTED, WORKER, control_plane
+from talos_stacks.health.conditions import BOOTED, healthy_node
 from talos_stacks.health.polling import WaitOptions, label, wait
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.try_mode import is_on_trial
@@ -48,7 +48,7 @@ class OutcomeCheck:
     async def wait_for_members(self, names: Collection[str]) -> None:
         """Wait until nodes whose removal was given up are healthy members. Raises OperationError."""
         nodes = [node for node in self._nodes if node.name in names]
-        checks = [(node, control_plane() if node.is_controlplane else WORKER) for node in nodes]
+        checks = [(node, healthy_node(is_control_plane=node.is_controlplane)) for node in nodes]
         try:
             await wait(checks, self._credentials, wait_options=self._wait_options)
         except NotReady as error:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health import etcd_alarms
-from talos_stacks.health.conditions import READY, WORKER, control_plane
+from talos_stacks.health.conditions import READY, healthy_node
 from talos_stacks.health.polling import WaitOptions, label, wait
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.errors import OperationError
@@ -82,7 +82,7 @@ class RepeatedGates:
         return [problem for problem in await asyncio.gather(*map(check, suspects)) if problem]
 
     async def _wait_until_healthy(self, nodes: Sequence[Node], wait_options: WaitOptions) -> None:
-        checks = [(node, control_plane() if node.is_controlplane else WORKER) for node in nodes]
+        checks = [(node, healthy_node(is_control_plane=node.is_controlplane)) for node in nodes]
         await wait(checks, self._credentials, wait_options=wait_options)
 
     async def _verify(self, nodes: Sequence[Node], records: OpenRecords, wait_options: WaitOptions) -> None:

@@ -13,7 +13,7 @@ from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import READY, WORKER, Condition, Unmet, control_plane, first_unmet
+from talos_stacks.health.conditions import READY, Condition, Unmet, first_unmet, healthy_node
 from talos_stacks.health.polling import WaitOptions, assume, label, not_ready, report_heartbeats, retry_unknown
 from talos_stacks.health.probes import ONE_SLOW_TRY, QUICK_PROBE
 from talos_stacks.health.workload.spec import SKIP, HealthChecks
@@ -87,7 +87,7 @@ class Soak:
         async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
             if machine.name not in self._checks_passed:
                 await self._resume(client_pool, machine)
-            health = control_plane() if NodeRef.of(machine) in self._control_planes else WORKER
+            health = healthy_node(is_control_plane=NodeRef.of(machine) in self._control_planes)
             conditions = (_same_boot(), *health, _stays_ready(), Condition("the health checks", self._check_workload))
             start, problem = clock(), await self._find_problem(client_pool, machine, conditions)
             self._report(progress.wait(machine, soak))
