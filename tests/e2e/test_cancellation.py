@@ -60,6 +60,11 @@ def job_at(lab, command, point, *variables):
     assert locks(lab) == [] and "Traceback" not in log.read_text(), log.read_text()
 
 
+def pulumi_output(lab):
+    """Return what Pulumi has printed in all jobs. The commands show their own progress, and keep this in a log."""
+    return "".join(file.read_text() for file in lab.project.parent.glob("*/clone/.engine/logs/*/*.log"))
+
+
 def follow_hint(lab, log, *flags):
     (hint,) = HINT.findall(log.read_text())
     words = shlex.split(hint.rpartition(" -- ")[2])  # This is already inside the lab.
@@ -160,7 +165,7 @@ def test_destroy_resumes_after_pulumi_has_abandoned_a_deletion(platform, first, 
         lab.up()
         with job_at(lab, "destroy --yes", "deleted", "LAB_SPEED=0.01") as (process, log):
             first(process)
-            eventually(lambda: "received; cancelling" in log.read_text(), what="Pulumi's answer", within=60)
+            eventually(lambda: "received; cancelling" in pulumi_output(lab), what="Pulumi's answer", within=60)
             second(process)
         assert checkpoint(lab)["pending_operations"]
         follow_hint(lab, log)
