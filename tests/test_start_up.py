@@ -24,6 +24,10 @@ ENTRY_POINTS = {
     "talos-stacks-lab": ("import talos_stacks.simulator.cli", {*RENDERING, "grpclib"}),
     "provider": ("import talos_stacks.lifecycle_provider.server", {"grpc", "pulumi", "yaml"}),
     "program": ("import talos_stacks.components.stack", {*RENDERING, "grpc", "grpclib", "pulumi", "pulumiverse_talos"}),
+    "program on OpenStack": (
+        "import talos_stacks.components.nodes.openstack.queries",
+        {*RENDERING, "grpc", "grpclib", "pulumi", "pulumi_openstack", "pulumiverse_talos"},
+    ),
 }
 
 

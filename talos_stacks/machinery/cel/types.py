@@ -16,7 +16,6 @@ from talos_stacks.releases.versions import Release
 Type: TypeAlias = tuple[Union[str, "Type"], ...]
 Overload: TypeAlias = tuple[tuple[Type, ...], Type]
 DYN: Type = ("dyn",)
-NULL: Type = ("null",)
 BOOL: Type = ("bool",)
 _NULLABLE = frozenset(("null", "dyn", "optional", "duration", "timestamp", *MESSAGES))
 _TOKEN = re.compile(r"\w+|[(),]")

@@ -16,4 +16,6 @@ from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware, HardwareError
 from talos_stacks.simulator.machine.machine import SimulatedMachine
 
-__all__ = ["Disk", "Hardware", "HardwareError", "SimulatedMachine", "Simulation"]
+Machine = SimulatedMachine  # a released name
+
+__all__ = ["Disk", "Hardware", "HardwareError", "Machine", "SimulatedMachine", "Simulation"]

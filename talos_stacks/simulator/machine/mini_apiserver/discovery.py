@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from talos_stacks.simulator.machine.mini_apiserver.objects import BUILT_IN, Kind
+from talos_stacks.simulator.machine.mini_apiserver.objects import Kind
 from talos_stacks.simulator.machine.mini_apiserver.rest import VERBS
 
 _SHORT_NAMES = {"DaemonSet": "ds", "Pod": "po", "PodDisruptionBudget": "pdb"}
@@ -39,7 +39,3 @@ def documents(kinds: Sequence[Kind]) -> dict[str, dict[str, Any]]:
 def _group(kind: Kind) -> dict[str, Any]:
     version = {"groupVersion": kind.api_version, "version": kind.api_version.rpartition("/")[2]}
     return {"name": kind.group, "versions": [version], "preferredVersion": version}
-
-
-DISCOVERY = documents(BUILT_IN)
-"""The documents of a cluster without ``kubernetesTalosAPIAccess``."""
