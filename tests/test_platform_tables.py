@@ -85,8 +85,8 @@ def platforms_with_provider(kind):
         f"check in talos_stacks/cli/commands/doctor/platforms/{name}.py": member(
             f"talos_stacks.cli.commands.doctor.platforms.{name}", "check"
         ),
-        f"delete_orphan in talos_stacks/pulumi_cli/{name}_orphans.py": member(
-            f"talos_stacks.pulumi_cli.{name}_orphans", "delete_orphan"
+        f"delete_orphan in talos_stacks/pulumi_cli/recovery/{name}_orphans.py": member(
+            f"talos_stacks.pulumi_cli.recovery.{name}_orphans", "delete_orphan"
         ),
         "_PLATFORMS in the import command's tofu.py": any(
             module.__name__.endswith(f".{name}") for module in tofu._PLATFORMS

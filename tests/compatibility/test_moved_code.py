@@ -8,7 +8,6 @@ import pytest
 
 from talos_stacks.deprecated.names import NAMES
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests
-from talos_stacks.pulumi_cli import recover
 from talos_stacks.simulator.machine import boot
 from talos_stacks.simulator.machine.hardware import Hardware
 
@@ -32,6 +31,8 @@ def test_each_old_confirmation_keeps_its_default(module, default):
 
 def test_old_arguments_keep_their_meaning():
     from talos_stacks.clients.talos.controllers import failure
+
+    from talos_stacks.pulumi_cli import recover
 
     client = AsyncMock(**{"logs.return_value": ""})
     assert asyncio.run(failure(client, "a", None, "b")) is None
