@@ -6,6 +6,7 @@ import inspect
 import itertools
 import json
 import os
+import socket
 import ssl
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
@@ -40,6 +41,7 @@ from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
+from talos_stacks.utilities.ports import TALOS_API_PORT
 from tests.documents import document
 from tests.simulator.machine.patches import install_on, installer
 from tests.versions import CONTRACT, DEFAULT, INSTALLED_KUBERNETES
@@ -47,7 +49,17 @@ from tests.versions import CONTRACT, DEFAULT, INSTALLED_KUBERNETES
 SPEED = 200.0  # simulated seconds per real second
 Mode = ApplyConfigurationRequest
 _networks = itertools.count(1)
-_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) + os.getpid() % 50
+
+
+@cache
+def _own_loopback_range() -> str:
+    """Return a /16 that no other test process uses. A socket reserves it until this process exits."""
+    for prefix in (f"127.{octet}" for octet in range(100, 255)):
+        with socket.socket() as reservation, contextlib.suppress(OSError):
+            reservation.bind((f"{prefix}.0.1", TALOS_API_PORT))
+            reservation.detach()
+            return prefix
+    raise AssertionError("no range of loopback addresses is free")
 
 
 def etcd() -> Path:
@@ -117,7 +129,7 @@ class Lab:
     """A simulation with its own range of loopback addresses."""
 
     def __init__(self, directory: Path, speed: float = SPEED, program: Path = Path("no-etcd")) -> None:
-        self.network = f"127.{100 + _WORKER}.{next(_networks)}"
+        self.network = f"{_own_loopback_range()}.{next(_networks)}"
         self.clock = PausableClock(speed)
         self.journal = Journal(directory / "journal.jsonl", self.clock)
         self.faults = Faults()

@@ -298,7 +298,9 @@ def test_down_rejects_an_invalid_stack_name(lab: Lab, name: str) -> None:
 
 def test_failing_program_leaves_the_lab_running(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
-    (lab.project / "__main__.py").write_text("import pulumi\nraise pulumi.RunError('the stack is wrong')\n")
+    (lab.project / "__main__.py").write_text(
+        "import pulumi, talos_stacks\nraise pulumi.RunError('the stack is wrong')\n"
+    )
     failed = lab("up", "trial")
     assert failed.returncode != 0
     assert "error: the stack is wrong" in failed.stdout
