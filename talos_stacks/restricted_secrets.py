@@ -7,7 +7,7 @@ from talos_stacks.findings import Finding, Location, Path
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.documents import PatchDocument, parse
-from talos_stacks.machineconfig.paths import is_within, setting_of, without_indexes
+from talos_stacks.machineconfig.paths import setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import secrets_in
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery import ConfigError
@@ -18,6 +18,7 @@ from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_S
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
 from talos_stacks.topology.platforms.bare_metal.bmc import Bmc
+from talos_stacks.utilities.trees import is_within
 
 _ALWAYS_CREDENTIALS = frozenset(
     (

@@ -19,12 +19,13 @@ from talos_stacks.machineconfig.immutable_fields import (
 from talos_stacks.machineconfig.impact_table import Impact as Impact
 from talos_stacks.machineconfig.impact_table import impact_of, impact_on_existing_volume, is_accepted_live
 from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
-from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, is_within, kind_of
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
 from talos_stacks.releases.compatibility import NEWEST_TALOS
 from talos_stacks.releases.talos_features import restarts_containerd_for_credentials, uses_documents
 from talos_stacks.releases.versions import Contract, ImageRef
+from talos_stacks.utilities.trees import is_within
 
 FORMAT = "the config's format"
 """What changes in a move from v1alpha1 fields to documents. Settings that only move have no other effect."""

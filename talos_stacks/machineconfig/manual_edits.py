@@ -8,7 +8,8 @@ from talos_stacks.machineconfig.config_images import kubernetes_images, with_kub
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
 from talos_stacks.machineconfig.immutable_fields import parse_pair
-from talos_stacks.machineconfig.paths import ConfigPath, Documents, is_within, without_indexes
+from talos_stacks.machineconfig.paths import ConfigPath, Documents, without_indexes
+from talos_stacks.utilities.trees import is_within
 
 _PATH_DEPTH = 3
 

@@ -9,9 +9,10 @@ from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects_of_texts
 from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 from talos_stacks.machineconfig.link_settings import INTERFACES
-from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, is_within
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.settings import Rollout
+from talos_stacks.utilities.trees import is_within
 
 NETWORK_KINDS = frozenset(
     (

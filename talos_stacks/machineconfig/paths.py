@@ -29,7 +29,7 @@ from talos_stacks.machinery.fields import (
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
 from talos_stacks.machinery.values import get
 from talos_stacks.utilities.masking import is_secret_name
-from talos_stacks.utilities.trees import children, walk
+from talos_stacks.utilities.trees import children, is_within, walk
 
 MAIN = "v1alpha1"
 """The title of the main document, which has no kind."""
@@ -111,11 +111,6 @@ def setting_of(title: str, path: Path) -> Path:
     entry = name if mapping.merge == "by-key" else ANY
     field = tuple(entry if part == ANY else part for part in mapping.field)
     return (*field, *without_indexes(path[len(mapping.key) :]))
-
-
-def is_within(setting: Path, *sections: Path) -> bool:
-    """Return whether a setting is one of the sections, or is inside one."""
-    return any(setting[: len(section)] == section for section in sections)
 
 
 def format_config_path(title: str, path: Path) -> str:

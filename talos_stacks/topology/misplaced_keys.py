@@ -9,6 +9,7 @@ from talos_stacks.project import PROJECT
 from talos_stacks.topology.hints import current_name, key_hint, node_key_for
 from talos_stacks.topology.key_tree import ANY_INDEX, KeyTree
 from talos_stacks.topology.node_ranges import mapping
+from talos_stacks.utilities.trees import is_within
 
 WRONG_DEPTH = "is at the wrong depth"
 CONFIG: Path = ("config",)
@@ -29,9 +30,9 @@ class Misplaced:
     def finding(self) -> Finding:
         """The error, with the fix."""
         parent = self.path[:-1]
-        if all(home == CONFIG or _is_inside(parent, home) for home in self.homes):
+        if all(home == CONFIG or is_within(parent, home) for home in self.homes):
             fix = "indent it less"
-        elif all(_is_inside(home, parent) for home in self.homes):
+        elif all(is_within(home, parent) for home in self.homes):
             fix = "indent it there"
         else:
             fix = "move it there"
@@ -41,15 +42,11 @@ class Misplaced:
         """Return whether an error at this path only follows from the misplaced key."""
         # A key without a value was indented without its own keys, which now stand beside it.
         affected = self.path[:-1] if self.value is None else self.path
-        if _is_inside(path, affected) or path in self.homes:
+        if is_within(path, affected) or path in self.homes:
             return True
         # A key that is indented too little takes the keys that follow it out of their section too.
         missing_keys = (self.path[-1], *mapping(self.value))
         return path[:-1] in self.homes and path[-1] in missing_keys
-
-
-def _is_inside(path: Path, section: Path) -> bool:
-    return path[: len(section)] == section
 
 
 def wrong_depth(path: Path, homes: Sequence[Path], fix: str) -> Finding:

@@ -30,3 +30,8 @@ def map_strings(convert: Callable[[str], Any], value: Any, *, keys: bool = False
     if isinstance(value, list):
         return [map_strings(convert, item, keys=keys) for item in value]
     return convert(value) if isinstance(value, str) else value
+
+
+def is_within(path: tuple[object, ...], *sections: tuple[object, ...]) -> bool:
+    """Return whether a path is one of the sections, or is inside one."""
+    return any(path[: len(section)] == section for section in sections)

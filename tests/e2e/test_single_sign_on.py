@@ -147,6 +147,8 @@ def test_person_in_no_group_gets_nothing(people: dict[str, Person]) -> None:
 
 
 def test_audit_log_names_the_person_but_not_the_content(cluster: Rehearsal, people: dict[str, Person]) -> None:
+    earlier = talosctl(cluster, NODE, "read", LOG_ON_TALOS).splitlines()
+    earlier_requests = {json.loads(line)["auditID"] for line in earlier}
     output_of(people["rita"].login())
     error_of(people["rita"].run("kubectl", "get", "--raw=/api/v1/namespaces/talos-access/secrets/operator"))
     error_of(people["nina"].run("kubectl", "get", "--raw=/api/v1/namespaces/talos-access/secrets/reader"))
@@ -156,8 +158,8 @@ def test_audit_log_names_the_person_but_not_the_content(cluster: Rehearsal, peop
     assert [
         (event["user"]["username"], event["objectRef"]["name"], event["responseStatus"]["code"])
         for event in secrets
-        if event["user"]["username"].endswith("@example.net")
-    ][-3:] == [
+        if event["user"]["username"].endswith("@example.net") and event["auditID"] not in earlier_requests
+    ] == [
         ("rita@example.net", "reader", 200),
         ("rita@example.net", "operator", 403),
         ("nina@example.net", "reader", 403),

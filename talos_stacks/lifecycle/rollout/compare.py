@@ -8,11 +8,11 @@ from talos_stacks.machineconfig.config_images import differ_by_images_only, kube
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try
-from talos_stacks.machineconfig.paths import is_within
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.program_report.differences import ClusterDifference, ConfigChange, NodeDifference
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Topology
+from talos_stacks.utilities.trees import is_within
 
 _ETCD = ("cluster", "etcd")
 

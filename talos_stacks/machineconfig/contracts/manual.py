@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.contracts.conversion import Move
 from talos_stacks.machineconfig.contracts.link_conversion import is_unique_selector
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.link_settings import INTERFACES
-from talos_stacks.machineconfig.paths import all_at, is_within, leaves
+from talos_stacks.machineconfig.paths import all_at, leaves
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery.base import base_documents
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
@@ -18,6 +18,7 @@ from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MOVED_FLAGS
 from talos_stacks.machinery.values import get
 from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.releases.versions import Contract
+from talos_stacks.utilities.trees import is_within
 
 _REPLACEMENTS = {row.path: row.manual for row in MOVED_FIELDS if row.manual}
 WIPE = ("machine", "install", "wipe")

@@ -7,8 +7,9 @@ from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefau
 from talos_stacks.machineconfig.contracts.meaning import Meaning, meaning
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
-from talos_stacks.machineconfig.paths import MAIN, ConfigPath, is_within, kind_of, without_indexes
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, kind_of, without_indexes
 from talos_stacks.machineconfig.plan import Plan
+from talos_stacks.utilities.trees import is_within
 
 _IDENTITY = """HostnameConfig KubeClusterConfig DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig
     KubeServiceAccountConfig:issuer KubeEtcdEncryptionConfig KubeAPIServerConfig:certExtraSANs
