@@ -40,7 +40,7 @@ class WorkloadGate(RolloutPart):
         if self._replaced:
             await self._warn_about_erased_disks()
         try:
-            if self._state.is_bootstrapped or self._topology.migration:
+            if self._state.has_cluster(self._topology):
                 recovery = await self._probe.recovery()
                 members = {*self._held, *(node.name for node in self._topology.nodes)}
                 # A retirement follows this wait, and may be what repairs the damage of an earlier update.

@@ -317,6 +317,10 @@ class DeployedState(DeployedCluster):
         """The address of each node that has a config."""
         return {name: self.member_addresses.get(name) or node.address for name, node in self.nodes.items()}
 
+    def has_cluster(self, topology: Topology) -> bool:
+        """Return whether a cluster ran before this update: this stack's own, or the one that it migrates."""
+        return self.is_bootstrapped or topology.migration is not None
+
     def moves(self, topology: Topology) -> list[Move]:
         """Return the nodes that the topology gives another address. Before the bootstrap, that is another machine."""
         return find_moves(topology, self.addresses) if self.is_bootstrapped else []
