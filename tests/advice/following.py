@@ -10,8 +10,8 @@ import pytest
 
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.simulator.machine.api.kubeconfig import admin_kubeconfig
-from tests.programs import find_program
 from tests.simulator.machine.lab import Lab
+from tools.programs import find_program
 
 
 def commands_in(message: str) -> list[str]:

@@ -23,8 +23,8 @@ from tests.clients.talos.machines import server_context
 from tests.clients.talos.pki import Authority
 from tests.compatibility.pins import assert_pinned_keys
 from tests.docs.outputs import assert_documented
-from tests.programs import find_program
 from tests.serving import serve_in_thread
+from tools.programs import find_program
 
 KUBECTL = find_program("kubectl")
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not KUBECTL, reason="kubectl is not on PATH")]

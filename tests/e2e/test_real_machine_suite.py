@@ -15,7 +15,6 @@ from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
 from talos_stacks.simulator.run import CA_BUNDLE_VARIABLES, EXCLUDED_PREFIXES
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
-from tests.programs import find_program
 from tests.real.settings import NODES
 from tests.real.steps import STEPS
 from tests.versions import (
@@ -26,6 +25,7 @@ from tests.versions import (
     OLDER_INSTALLED_KUBERNETES,
     PREVIOUS_KUBERNETES,
 )
+from tools.programs import find_program
 
 pytestmark = [pytest.mark.stack, pytest.mark.search]
 

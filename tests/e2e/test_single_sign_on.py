@@ -20,9 +20,9 @@ from talos_stacks.simulator.machine.kubernetes.audit import LOG_ON_TALOS
 from tests.e2e.support import oidc
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talosctl import TALOSCTL, talosctl
-from tests.programs import find_program
 from tests.versions import INSTALLED_KUBERNETES
 from tests.waiting import eventually
+from tools.programs import find_program
 
 KUBECTL = find_program("kubectl")
 pytestmark = [

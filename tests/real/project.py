@@ -19,9 +19,9 @@ from talos_stacks.cli.deployed import plugins
 from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.shims import write_script
-from tests.programs import find_program
 from tests.real.expectations import expect
 from tests.real.settings import Settings, addresses_of
+from tools.programs import find_program
 
 STACK = "real"
 _CLUSTER_KEY = f"{PROJECT}:cluster"

@@ -13,7 +13,6 @@ from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
-from tests.programs import find_program
 from tests.real.availability import describe_outages, probing
 from tests.real.disks import failed_volume, wrong_install_disk
 from tests.real.expectations import StepError, eventually, expect, expect_equal
@@ -22,6 +21,7 @@ from tests.real.run import Run
 from tests.real.settings import CONTROL_PLANES, NODES, RETIRED, SURVIVOR, WIPED, WORKER, Settings
 from tests.real.single_sign_on import end_single_sign_on, single_sign_on
 from tests.real.workload import budget_until_cordon, web_service
+from tools.programs import find_program
 
 _WIPE_ATTEMPTS = 5
 _BACKUPS = "backups"

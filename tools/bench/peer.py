@@ -1,22 +1,20 @@
 """Upgrade a lab's machines with `talosctl upgrade`, as a shell script would."""
 
-import os
 import re
-import shutil
 import subprocess
 import time
 
-from talos_stacks.pulumi_cli.tools import release_folders
 from talos_stacks.simulator.journal import JournalEvent, read
 from talos_stacks.simulator.lab.exec import wrap_command
 from tools.bench.day_two_results import PeerResult
 from tools.bench.processes import CommandError
 from tools.bench.stage import BenchLab
+from tools.programs import find_program
 
 
 def upgrade(stage: BenchLab, image: str, workers_at_once: int) -> PeerResult | None:
     """Upgrade the control planes one at a time, and then the workers. Return None if talosctl is not installed."""
-    talosctl = shutil.which("talosctl") or shutil.which("talosctl", path=os.pathsep.join(map(str, release_folders())))
+    talosctl = find_program("talosctl")
     if not talosctl:
         return None
     talosconfig = stage.run.folder / "talosconfig"

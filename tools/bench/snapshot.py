@@ -5,7 +5,6 @@ import asyncio
 import contextlib
 import ipaddress
 import os
-import shutil
 import statistics
 import subprocess
 import sys
@@ -31,6 +30,7 @@ from tools import ROOT
 from tools.bench.processes import CommandError
 from tools.bench.sections import replace_section
 from tools.bench.snapshot_server import serving
+from tools.programs import find_program
 
 BEGIN, END = "<!-- snapshot: written by make bench -->", "<!-- end of snapshot -->"
 TALOSCTL = "`talosctl etcd snapshot`"
@@ -51,10 +51,10 @@ class Target:
 class Downloads:
     """The three ways to take a snapshot of one target into a folder. Each raises CommandError or SnapshotError."""
 
-    def __init__(self, target: Target, folder: Path) -> None:
+    def __init__(self, target: Target, folder: Path, talosctl: str) -> None:
         """Write a stack file with the target as its only node."""
         self.size = 0
-        self._target, self._folder = target, folder
+        self._target, self._folder, self._talosctl = target, folder, talosctl
         self._recipient = keys.recipient_of(keys.new_identity())
         prefix = 24 if ipaddress.ip_address(target.address).version == 4 else 64
         node = {
@@ -78,7 +78,7 @@ class Downloads:
     def talosctl(self) -> None:
         """Run talosctl, which writes the snapshot in plaintext."""
         address, file = self._target.address, self._folder / "talosctl.db"
-        self._run("talosctl", "--endpoints", address, "--nodes", address, "etcd", "snapshot", str(file))
+        self._run(self._talosctl, "--endpoints", address, "--nodes", address, "etcd", "snapshot", str(file))
         file.unlink()
 
     def transfer(self) -> None:
@@ -140,11 +140,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
         parser.error("--talosconfig and --node must be used together")
     if options.rounds < 1 or options.megabytes < 1:
         parser.error("--rounds and --megabytes must be 1 or more")
-    if not shutil.which("talosctl"):
-        sys.stdout.write("talosctl is not on PATH, so snapshots are not measured\n")
+    if not (talosctl := find_program("talosctl")):
+        sys.stdout.write("talosctl is not installed, so snapshots are not measured\n")
         return 0
     try:
-        results = _results(options)
+        results = _results(options, talosctl)
     except (CommandError, SnapshotError, CliError, OSError) as error:
         sys.stderr.write(f"{error}\n")
         return 1
@@ -154,7 +154,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _results(options: argparse.Namespace) -> str:
+def _results(options: argparse.Namespace, talosctl: str) -> str:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         if options.node:
@@ -162,7 +162,7 @@ def _results(options: argparse.Namespace) -> str:
         else:
             target = stack.enter_context(_local_target(folder, options.megabytes * 10**6))
             source = "the benchmark's server"
-        downloads = Downloads(target, folder)
+        downloads = Downloads(target, folder, talosctl)
         return table(measure(downloads, options.rounds), downloads.size, source)
 
 

@@ -15,10 +15,10 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.simulator.fake_providers.talos.connect import call_in_any_mode
 from tests.impostor import impostor_at
-from tests.programs import find_program
 from tests.simulator.machine.lab import until
 from tests.simulator.machine.support import start_machine
 from tests.versions import CONTRACT_1_13
+from tools.programs import find_program
 
 pytestmark = pytest.mark.slow
 

@@ -2,8 +2,8 @@
 
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import reset_node, upgrade_talos
-from tests.programs import find_program
 from tests.waiting import eventually
+from tools.programs import find_program
 
 TALOSCTL = find_program("talosctl")
 

@@ -14,7 +14,7 @@ from tests.machineconfig.stacks import write
 from tests.migration.talos import fake_topf
 from tests.migration.talos.clusters import bundle
 from tests.migration.talos.programs import talhelper
-from tests.programs import find_program
+from tools.programs import find_program
 
 PROJECTS = {
     tool: yaml.safe_load(Path(__file__).with_name(f"{tool}.yaml").read_text()) for tool in ("talhelper", "topf")

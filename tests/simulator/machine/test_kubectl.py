@@ -13,8 +13,8 @@ from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
-from tests.programs import find_program
 from tests.simulator.machine.lab import Lab
+from tools.programs import find_program
 
 KUBECTL = find_program("kubectl")
 Kubectl = Callable[..., Awaitable[str]]

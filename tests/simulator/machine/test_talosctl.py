@@ -9,11 +9,11 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.machinery import client_certificate, talosconfig
-from tests.programs import find_program
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import SCHEMATIC, installer
 from tests.simulator.machine.support import NEXT, SYSCTL, all_healthy, start_machine
 from tests.versions import NEXT_TALOS_PATCH, TALOS
+from tools.programs import find_program
 
 TALOSCTL = find_program("talosctl")
 pytestmark = [

@@ -1,19 +1,15 @@
 """The snapshot benchmark runs and writes its table."""
 
-import os
-from pathlib import Path
-
 import pytest
 
-from tests.programs import find_program
 from tools.bench import snapshot
+from tools.programs import find_program
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.mark.skipif(not find_program("talosctl"), reason="talosctl is not installed")
-def test_benchmark_compares_both_programs(tmp_path, monkeypatch):
-    monkeypatch.setenv("PATH", str(Path(find_program("talosctl")).parent), prepend=os.pathsep)
+def test_benchmark_compares_both_programs(tmp_path):
     output = tmp_path / "performance.md"
     assert snapshot.main(["--megabytes", "1", "--rounds", "1", "--output", str(output)]) == 0
     text = output.read_text()
@@ -23,5 +19,6 @@ def test_benchmark_compares_both_programs(tmp_path, monkeypatch):
 
 def test_benchmark_is_skipped_without_talosctl(monkeypatch, tmp_path, capsys):
     monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     assert snapshot.main(["--output", str(tmp_path / "performance.md")]) == 0
-    assert "talosctl is not on PATH" in capsys.readouterr().out and not list(tmp_path.iterdir())
+    assert "talosctl is not installed" in capsys.readouterr().out and not list(tmp_path.iterdir())

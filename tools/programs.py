@@ -1,4 +1,4 @@
-"""Find released programs that tests run but that nothing here builds."""
+"""Find released programs that tests and benchmarks run, but that nothing here builds."""
 
 import os
 import shutil
@@ -6,6 +6,6 @@ import shutil
 from talos_stacks.pulumi_cli.tools import release_folders
 
 
-def find_program(name):
+def find_program(name: str) -> str | None:
     """Return the path of a program on PATH or among the releases that ``.ci/install`` fetches, or None."""
     return shutil.which(name) or shutil.which(name, path=os.pathsep.join(map(str, release_folders())))
