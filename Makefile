@@ -191,7 +191,7 @@ talhelper: setup
 	@$(BIN)/python -m tests.migration.talos.programs
 
 .PHONY: bench
-bench: setup tools ## benchmark everyday commands, creation, upgrade and status with up to 500 nodes; takes an hour
+bench: setup tools ## benchmark everyday commands, creation, upgrade and status with up to 500 nodes; takes up to an hour
 	@$(BIN)/python -m tools.bench.day_two $(if $(AGAINST),--against "$(AGAINST)")
 	@$(BIN)/python -m tools.bench.many_clusters
 	@$(BIN)/python -m tools.bench.snapshot --output tools/bench/README.md
