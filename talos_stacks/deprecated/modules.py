@@ -64,7 +64,7 @@ class _AliasFinder:
 
     def exec_module(self, module: ModuleType) -> None:
         if module.__name__ in MODULES:
-            warn(module.__name__, MODULES[module.__name__])
+            _warn(module.__name__, MODULES[module.__name__])
 
     def get_code(self, name: str) -> CodeType:
         """Return the code that ``python -m NAME`` runs."""
@@ -152,8 +152,12 @@ def _is_submodule(package: ModuleType, name: str) -> bool:
 def _resolve(path: str) -> Any:
     if path not in NAMES:
         return import_module(path)
-    warn(path, "the public Python API" if ".deprecated." in NAMES[path] else NAMES[path])
+    _warn(path, NAMES[path])
     return resolve_name(NAMES[path])
+
+
+def _warn(name: str, successor: str) -> None:
+    warn(name, "the public Python API" if ".deprecated." in successor else successor)
 
 
 def _successor(name: str) -> str:

@@ -141,6 +141,11 @@ def test_old_module_warns_with_its_successor(statement, tmp_path):
     assert "is deprecated; use talos_stacks." in warning
 
 
+def test_retired_module_does_not_recommend_an_internal_one(tmp_path):
+    result = python("-W", "always::DeprecationWarning", "-c", "import talos_stacks.lazy_dataclasses", cwd=tmp_path)
+    assert "is deprecated; use the public Python API" in result.stderr
+
+
 def test_users_own_modules_are_not_hidden(tmp_path):
     (tmp_path / "page.py").write_text("OWNER = 'user'\n")
     (tmp_path / "components").mkdir()

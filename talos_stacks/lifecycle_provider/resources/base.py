@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 
 Values = Mapping[str, Any]
-"""Properties as plain Python values. ``provider.unknown.UNKNOWN`` marks a value that is unknown in a preview."""
+"""Properties as plain Python values. ``lifecycle.unknown.UNKNOWN`` marks a value that is unknown in a preview."""
 
 
 @dataclass(frozen=True)

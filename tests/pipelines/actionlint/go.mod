@@ -1,4 +1,4 @@
-// Builds what looks at workflows of GitHub; read by engine/tools. The version is the one below.
+// Builds the linter for GitHub workflows. The version is the one below.
 module tools/actionlint
 
 go 1.25.0

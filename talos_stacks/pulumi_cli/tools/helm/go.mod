@@ -1,4 +1,4 @@
-// Builds helm where PATH has none that fits; read by engine/tools/__init__.py. The version is the one below.
+// Builds helm where PATH has none that fits. The version is the one below.
 module tools/helm
 
 go 1.26.0

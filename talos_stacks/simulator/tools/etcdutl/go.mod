@@ -1,4 +1,4 @@
-// Builds the etcdutl with which a simulated machine restores a snapshot; read by engine/tools. The version is the one below.
+// Builds the etcdutl with which a simulated machine restores a snapshot. The version is the one below.
 module tools/etcdutl
 
 go 1.25

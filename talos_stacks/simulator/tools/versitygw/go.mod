@@ -1,4 +1,4 @@
-// Builds the S3 service that boot images go through in the lab of a cloud; read by engine/tools. The version is the one below.
+// Builds the S3 service that boot images go through in the lab of a cloud. The version is the one below.
 module tools/versitygw
 
 go 1.25.0

@@ -1,4 +1,4 @@
-// Builds the Kubernetes control plane of a lab; read by engine/tools/__init__.py. The version is that of k8s.io/kubernetes.
+// Builds the Kubernetes control plane of a lab. The version is that of k8s.io/kubernetes.
 module tools/kubernetes
 
 go 1.25.0
