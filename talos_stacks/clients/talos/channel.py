@@ -57,6 +57,14 @@ class Channel(client.Channel):
         """Return whether a connection is open and its TLS handshake is complete."""
         return self._connected
 
+    async def _create_connection(self) -> H2Protocol:
+        try:
+            return await super()._create_connection()
+        except OSError as error:
+            # The traceback of a failed handshake holds its TLS buffer in a cycle, and a wait has thousands of those.
+            error.__traceback__ = None
+            raise
+
     def _protocol_factory(self) -> H2Protocol:
         # asyncio calls this after the TCP handshake and before the TLS handshake.
         self.accepted += 1

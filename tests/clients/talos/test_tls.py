@@ -1,11 +1,16 @@
+import asyncio
+import gc
 import os
 import ssl
 import tempfile
+from asyncio.sslproto import SSLProtocol
 from pathlib import Path
 
 import pytest
 
 from talos_stacks.clients.talos import Credentials, CredentialsError, tls
+from talos_stacks.clients.talos.channel import Channel
+from tests.clients.talos.machines import server_context
 from tests.clients.talos.pki import Authority
 
 
@@ -73,3 +78,21 @@ def test_temporary_key_file_is_private_and_deleted(tmp_path: Path, monkeypatch: 
     tls.load_identity(RecordingContext(ssl.PROTOCOL_TLS_CLIENT), admin.crt, admin.key)
     assert modes == [0o600]
     assert list(tmp_path.iterdir()) == []
+
+
+async def test_failed_handshakes_free_their_buffers_without_the_garbage_collector() -> None:
+    """The program rarely collects, and a wait for a node can fail thousands of handshakes."""
+    untrusted = server_context(None, Authority().server("127.0.0.1"))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", ssl=untrusted) as server:
+        channel = Channel.to(*server.sockets[0].getsockname(), context)
+        gc.disable()
+        try:
+            for _ in range(10):
+                with pytest.raises(ssl.SSLCertVerificationError):
+                    await channel.__connect__()
+            kept = [item for item in gc.get_objects() if type(item) is SSLProtocol and item._sslcontext is context]
+        finally:
+            gc.enable()
+            channel.close()
+    assert len(kept) <= 1  # The last connection may still be closing.
