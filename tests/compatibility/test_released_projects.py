@@ -18,6 +18,7 @@ from tests.compatibility.releases import (
     FORMAT_7,
     FORMAT_8,
     FORMAT_9,
+    FORMAT_10,
     unpack,
 )
 
@@ -26,9 +27,9 @@ pytestmark = pytest.mark.slow
 EXAMPLES = ("homelab", "lab", "openstack", "prod", "staging", "takeover")
 STACKS = [
     *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),
-    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9), EXAMPLES),
-    *product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9), ("racks",)),
-    *product((FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9), ("hosts",)),
+    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10), EXAMPLES),
+    *product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10), ("racks",)),
+    *product((FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10), ("hosts",)),
 ]
 
 
@@ -50,7 +51,7 @@ def assert_renders_released_configs(project, stack):
             written = json.loads((project / "out/staging/kubernetes-secrets.json").read_text())
             assert written["items"] == [yaml.safe_load(manifest["contents"])]
     current = {file.parent.name: list(yaml.safe_load_all(file.read_text())) for file in rendered}
-    for documents in current.values() if stack == "prod" else ():
+    for documents in current.values() if stack == "prod" and "cilium-hubble" not in str(released) else ():
         # The upgrade notes name this rule, which admits pods to Hubble.
         documents[:] = [document for document in documents if document.get("name") != "cilium-hubble"]
     assert current == released
@@ -61,7 +62,7 @@ def test_machine_configs_are_unchanged(release, stack, tmp_path):
     assert_renders_released_configs(unpack(release, tmp_path) / "project", stack)
 
 
-@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9])
+@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10])
 def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_update(release, tmp_path):
     project = unpack(release, tmp_path) / "new"
     assert_renders_released_configs(project, "mine")

@@ -20,6 +20,7 @@ from tests.compatibility.releases import (
     FORMAT_7,
     FORMAT_8,
     FORMAT_9,
+    FORMAT_10,
     RELEASES,
     unpack,
 )
@@ -137,10 +138,10 @@ def test_format_3_previews_without_changes(stack, open_stack):
         exhaustive(FORMAT_5, "homelab"),
         (FORMAT_6, "hosts"),
         (FORMAT_7, "hosts"),
-        *(exhaustive(FORMAT_8, stack) for stack in ("hosts", "openstack", "staging")),
-        (FORMAT_9, "hosts"),
-        (FORMAT_9, "staging"),
-        exhaustive(FORMAT_9, "openstack"),
+        *(exhaustive(*case) for case in product((FORMAT_8, FORMAT_9), ("hosts", "openstack", "staging"))),
+        (FORMAT_10, "hosts"),
+        (FORMAT_10, "staging"),
+        exhaustive(FORMAT_10, "openstack"),
         *(exhaustive(*case) for case in product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7), ("openstack", "staging"))),
     ],
 )
@@ -149,7 +150,9 @@ def test_later_formats_preview_without_changes(release, stack, open_stack):
     assert changed_resources(lab) == []
 
 
-@pytest.mark.parametrize("release", [FORMAT_5, FORMAT_6, *map(exhaustive, (FORMAT_4, FORMAT_7, FORMAT_8, FORMAT_9))])
+@pytest.mark.parametrize(
+    "release", [FORMAT_5, FORMAT_6, *map(exhaustive, (FORMAT_4, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10))]
+)
 def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(release, open_stack):
     lab, _ = open_stack(release, "racks")
     assert preview(lab) == []

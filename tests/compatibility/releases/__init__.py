@@ -11,6 +11,7 @@ The stack ``hosts`` of format 6 has migrated a Proxmox VE VM, changed its disks,
 In format 7 (0.8.0), it has a migrated VM, exact addresses and a manifest for the bootstrap only, and ``racks`` was
 created from the stack file of format 6. Format 8 (0.9.0) created both from the stack files of format 7.
 In format 9 (0.10.0), both set ``rollout.workloadCheck``, and their control plane nodes have a data volume.
+In format 10 (0.11.0), ``racks`` has a patch in ``patches/stack/``.
 ``new/`` is what `talos-stacks new` of a release wrote, without docs/ and with a made-up path in requirements.txt.
 """
 
@@ -19,8 +20,20 @@ from zipfile import ZipFile
 
 FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4 = "98bf0404", "f5a527b9", "9687d95b", "4189304e"
 FORMAT_5, FORMAT_6 = "b8135f51", "fd3543ec"
-FORMAT_7, FORMAT_8, FORMAT_9 = "98380af5", "92343eaa", "b75d35c4"
-RELEASES = (FORMAT_1, FORMAT_2, "72832c61", FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9)
+FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10 = "98380af5", "92343eaa", "b75d35c4", "1d080124"
+RELEASES = (
+    FORMAT_1,
+    FORMAT_2,
+    "72832c61",
+    FORMAT_3,
+    FORMAT_4,
+    FORMAT_5,
+    FORMAT_6,
+    FORMAT_7,
+    FORMAT_8,
+    FORMAT_9,
+    FORMAT_10,
+)
 """The third is the last release that gave new nodes components without children. It has only the stack ``lab``."""
 
 
