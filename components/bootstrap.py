@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import pulumi
 from pulumiverse_talos import machine
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.topology import Topology
 
 from .relay.endpoints import RelayEndpoints
@@ -20,6 +21,7 @@ class BootstrapArgs:
     """The machine, the Membership and the config apply of each node."""
     client_configuration: machine.ClientConfigurationArgsDict
     endpoints: RelayEndpoints
+    deployed: DeployedState
 
 
 def bootstrap_etcd(args: BootstrapArgs, opts: pulumi.ResourceOptions) -> machine.Bootstrap:
@@ -27,10 +29,13 @@ def bootstrap_etcd(args: BootstrapArgs, opts: pulumi.ResourceOptions) -> machine
     node = args.topology.bootstrap
     # The relay waits for every control plane, which is in vain if one's machine cannot be created.
     memberships = [args.resources.memberships[peer.name] for peer in args.topology.controlplanes]
+    # A corrected config reboots a node without the quorum check, which is only safe until etcd runs.
+    corrected = () if args.deployed.is_bootstrapped else args.deployed.nodes
+    configured = [peer for peer in args.topology.controlplanes if peer.name == node.name or peer.name in corrected]
     own_options = pulumi.ResourceOptions(
-        depends_on=[args.resources.applies[node.name], *memberships],
+        depends_on=[*(args.resources.applies[peer.name] for peer in configured), *memberships],
         # Never bootstrap again, even if a later topology has a different first control plane.
-        ignore_changes=["node", "endpoint", "clientConfiguration", "timeouts"],
+        ignore_changes=["node", "endpoint", "clientConfiguration", "timeouts"] if args.deployed.is_bootstrapped else [],
     )
     return machine.Bootstrap(
         "bootstrap",

@@ -396,6 +396,7 @@ class BringUp(pulumi.ComponentResource):
             resources=self._registry,
             client_configuration=self._args.client_configuration,
             endpoints=self._endpoints,
+            deployed=self._deployed,
         )
         return bootstrap_etcd(args, self._talos_options(hooks=self._args.rollout.bootstrap_gate()))
 

@@ -47,7 +47,7 @@ class RelayEndpoints:
         """For all three resource types. They must be the last hooks, after which the provider's call is certain."""
 
     def for_bootstrap(self) -> pulumi.Output[str]:
-        """Return the endpoint of the Bootstrap, which ignores all changes."""
+        """Return the endpoint of the Bootstrap, which uses it only when it is created."""
         return pulumi.Output.from_input(self._relay_address())
 
     def for_apply(
@@ -63,7 +63,8 @@ class RelayEndpoints:
             if applied and self._replaced_urns.isdisjoint(urns) and self._is_kept(applied.resource):
                 desired = await pulumi.Output.from_input(inputs).future()
                 is_unchanged = desired == {name: _stored(applied.resource, name) for name in inputs}
-                if is_unchanged and not is_revert_requested(node.name) and node.name not in self._state.ahead.configs:
+                lacks_config = node.name in self._state.ahead.configs or node.name in self._state.uninstalled
+                if is_unchanged and not is_revert_requested(node.name) and not lacks_config:
                     return _stored_endpoint(applied.resource)
             return await self._route(node, inputs["node"])
 

@@ -33,6 +33,7 @@ class NodeTrust:
         self._configured = {applied.address for applied in state.nodes.values() if applied.resource.exists}
         members = (node for node in topology.nodes if state.is_bootstrapped and node.name in state.nodes)
         self._configured.update(str(node.address) for node in members if state.nodes[node.name].resource.exists)
+        self._configured -= {state.nodes[name].address for name in state.uninstalled}
         is_first_update = state.kubeconfig is None
         self._is_recovering = is_first_update and topology.bootstrap_given is not None
         self._is_importing = is_importing(topology, state)

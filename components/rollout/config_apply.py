@@ -56,13 +56,10 @@ class ConfigHooks(NodeHooks):
         start_heartbeat(operation)
 
     async def _describe_change(self, node: Node, config: str) -> NodeOperation:
-        left_to_provider = NodeOperation(node, needs_slot=False)
         if await self._preparation.etcd_exists() is False:
-            if not await self._probe.is_configured(node):
-                return left_to_provider
-            return NodeOperation(node, StepKind.CONFIG, self._try_without_cluster, config=config, needs_slot=False)
+            return NodeOperation(node, StepKind.CONFIG, self._prepare_without_cluster, config=config, needs_slot=False)
         if await self._has_config_already(node, config):
-            return left_to_provider
+            return NodeOperation(node, needs_slot=False)
         await self._preparation.wait_for_removals(node)
         await self._wait_for_response(node)
         operation = NodeOperation(node, StepKind.CONFIG, self._prepare_apply, config=config)
@@ -91,27 +88,38 @@ class ConfigHooks(NodeHooks):
 
     async def _prepare_apply(self, operation: NodeOperation) -> None:
         """Reboot into the config if needed, move the VIP away, and try a network change."""
+        node = operation.node
+        await self._reboot_if_needed(operation, has_cluster=True)
+        if node.is_controlplane and self._topology.rollout.apply_mode != "staged":
+            await self._hand_off_vip(node, operation.config)
+        await self._gates.network.try_change(node, operation.config)
+
+    async def _prepare_without_cluster(self, operation: NodeOperation) -> None:
+        """Reboot and try as in a cluster. A worker of one that has lost its etcd has pods, and needs a drain."""
+        node = operation.node
+        await self._reboot_if_needed(operation, has_cluster=self._state.is_bootstrapped and not node.is_controlplane)
+        await self._gates.network.try_change(node, operation.config, has_cluster=False)
+
+    async def _reboot_if_needed(self, operation: NodeOperation, *, has_cluster: bool) -> None:
         from talos_stacks.lifecycle.node.config_change import ConfigChange
 
         node = operation.node
         mode = self._topology.rollout.apply_mode
         is_new = await self._probe.wait_for_response(node)
         task = Outage(**outage_fields(self._topology, node, self._control_planes))
-        change = ConfigChange(task, operation.config, await self._credentials(), self._wait_options)
+        credentials = await self._credentials()
+        change = ConfigChange(task, operation.config, credentials, self._wait_options, has_cluster=has_cluster)
         talos = self._topology.talos_of(node)
-        if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):
+        is_unknown = mode in _REBOOTING_MODES and not await change.reboot_if_needed(
+            talos, for_any_change=mode == "reboot"
+        )
+        if is_unknown and operation.needs_slot:
             await self._probe.wait_until_safe_to_reboot(node)
-            if not is_new:
-                send(ProgramReport(deviating=[node.name]))
-                pulumi.log.warn(f"{node.name}: may reboot without a drain, because its dry run of the config failed")
+        if is_unknown and not is_new:
+            send(ProgramReport(deviating=[node.name]))
+            pulumi.log.warn(f"{node.name}: may reboot without a drain, because its dry run of the config failed")
         operation.note_outage(change.prior)
-        operation.may_be_cordoned = not is_new and not change.is_uncordoned
-        if node.is_controlplane and mode != "staged":
-            await self._hand_off_vip(node, operation.config)
-        await self._gates.network.try_change(node, operation.config)
-
-    async def _try_without_cluster(self, operation: NodeOperation) -> None:
-        await self._gates.network.try_change(operation.node, operation.config, has_cluster=False)
+        operation.may_be_cordoned = operation.needs_slot and not is_new and not change.is_uncordoned
 
     async def _wait_until_installed(self, operation: NodeOperation) -> None:
         await self._probe.wait_until_installed(operation.node)

@@ -213,11 +213,11 @@ class Rollout:
         return pulumi.ResourceHookBinding(before_create=[hook])
 
     def bootstrap_gate(self) -> pulumi.ResourceHookBinding:
-        """Return the gate that holds back the bootstrap until its node is installed."""
+        """Return the gate that holds back the bootstrap until its node can start etcd."""
 
         async def wait(_: pulumi.ResourceHookArgs) -> None:
             if not await self.etcd_exists():
-                await self.probe.wait_until_installed(self._topology.bootstrap)
+                await self.probe.wait_until_can_bootstrap(self._topology.bootstrap)
 
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("wait for installation", wait)])
 

@@ -37,11 +37,17 @@ class Preparation(RolloutPart):
         self._has_started_upgrades = False
 
     async def etcd_exists(self) -> bool | None:
-        """Return whether the cluster has etcd, or None if that is unknown. A kubeadm cluster always has it."""
+        """Return whether the cluster has etcd, or None if that is unknown. A kubeadm cluster always has it.
+
+        If a first update has failed before the bootstrap, a silent control plane counts as having none. Its gates would
+        wait for a healthy cluster, and the bootstrap follows them. The bootstrap itself assumes nothing.
+        """
         if self._topology.migration:
             await self._gates.migration.check_no_node_reverted()
             return True
-        return await self._etcd_exists()
+        exists = await self._etcd_exists()
+        has_never_run = not self._state.is_bootstrapped and not self._state.is_import(self._topology)
+        return False if exists is None and self._state.nodes and has_never_run else exists
 
     async def interrupted(self) -> Sequence[str]:
         """Return the nodes that an interrupted update has drained."""

@@ -164,6 +164,8 @@ class DeployedState(DeployedCluster):
     """What the last update set out to do, if it did not finish."""
     ahead: Ahead = field(default_factory=Ahead)
     """Where the other fields have what the nodes report, in place of what Pulumi has stored."""
+    uninstalled: Set[str] = field(default=frozenset(), kw_only=True)
+    """The nodes that an unfinished first update has configured, and that are in maintenance mode again."""
     secrets: DeployedSecrets | None = field(default=None, repr=False)
     """Only commands read this and the next three fields. The program has them as outputs of its resources."""
     config: Mapping[str, str] = field(default_factory=dict, repr=False)

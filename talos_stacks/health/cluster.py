@@ -15,6 +15,7 @@ from talos_stacks.health.conditions import (
 )
 from talos_stacks.health.members import EtcdCluster, MemberState, Reason, describe_unknown_member
 from talos_stacks.health.polling import WaitOptions, all_of, poll_until, wait
+from talos_stacks.health.pull_retry import retrying_pulls
 
 
 async def wait_for_healthy_cluster(
@@ -29,8 +30,9 @@ async def wait_for_healthy_cluster(
 
     Nodes in ``leaving`` may still be members. Raises CredentialsError, or one NotReady that names every unready node.
     """
-    checks = control_plane_checks(control_planes)
-    await wait([*checks, *((worker, WORKER) for worker in workers)], credentials, wait_options=wait_options)
+    checks = [*control_plane_checks(control_planes), *((worker, WORKER) for worker in workers)]
+    retrying = [(node, retrying_pulls(conditions, wait_options)) for node, conditions in checks]
+    await wait(retrying, credentials, wait_options=wait_options)
     await wait(
         [(control_planes[0], [_members_are((*control_planes, *leaving))])], credentials, wait_options=wait_options
     )
@@ -113,7 +115,7 @@ async def wait_for_member(
     """Wait until a control plane is healthy and every remaining member lists it as a voter. Raises NotReady."""
     async with wait_options.client_pool(credentials) as client_pool:
         others, _ = await _other_members(machine, control_planes, leaving, client_pool, wait_options)
-    await wait([(machine, control_plane(others))], credentials, wait_options=wait_options)
+    await wait([(machine, retrying_pulls(control_plane(others), wait_options))], credentials, wait_options=wait_options)
 
 
 async def _other_members(

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from http import HTTPStatus
 
 from talos_stacks.clients.talos import address_map, kubernetes
+from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import (
     NO_RESPONSE,
     Code,
@@ -18,7 +19,7 @@ from talos_stacks.clients.talos.errors import (
 from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
-from talos_stacks.health import clocks, installation, kubelet, static_pods, user_pods
+from talos_stacks.health import clocks, crashes, installation, kubelet, service_images, static_pods, user_pods
 from talos_stacks.health.api_membership import is_missing_from_service
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.health.unmet import Unknown, Unmet
@@ -147,6 +148,10 @@ async def _booted(client_pool: ClientPool, machine: Addressable) -> Unmet | None
         if obstacle := await installation.boot_obstacle(await client_pool.client(machine)):
             return Unmet(f"{stage}; {obstacle.seen}", obstacle.hint)  # not final: this update may still repair it
     with contextlib.suppress(TalosError):
+        client = await client_pool.client(machine)
+        if failures := await service_images.failed_pulls(client, await client.services()):
+            return failures[0]
+    with contextlib.suppress(TalosError):
         if "etcd" in stage and (await (await client_pool.client(machine)).etcd_status()).is_learner:
             return Unmet(f"{stage}, and the etcd member is still a learner", _etcd_hint(machine))
     with contextlib.suppress(TalosError):
@@ -181,25 +186,45 @@ async def _time_synchronized(client_pool: ClientPool, machine: Addressable) -> U
     )
 
 
-def _unhealthy(machine: Addressable, name: str, service: Service | None) -> Unmet | None:
+async def _unhealthy(client: Client, name: str, service: Service | None) -> Unmet | None:
     if service and service.up:
         return None
+    if service and (failures := await service_images.failed_pulls(client, {name: service})):
+        return failures[0]
     state = f"{name} is {service.state}" if service else f"the node has no {name} service"
     if service and service.state == "Running":
         state = f"{name} is running but not healthy"
     if service and service.message:
         state += f": {service.message}"
-    return Unmet(state, f"see `talosctl -n {machine.address} logs {name}`")
+    has_log = service is not None and service_images.has_started(service)
+    return Unmet(state, f"see `talosctl -n {client.address} {f'logs {name}' if has_log else 'dmesg'}`")
 
 
 async def _etcd_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-    return _unhealthy(machine, "etcd", (await (await client_pool.client(machine)).services()).get("etcd"))
+    client = await client_pool.client(machine)
+    service = (await client.services()).get("etcd")
+    unmet = await _unhealthy(client, "etcd", service)
+    if unmet and service and service.state != "Running" and service.has_crashed:
+        error = await crashes.last_error(client, service.id)
+        return replace(unmet, seen=f"{unmet.seen}; its last error: {error}") if error else unmet
+    return unmet
+
+
+async def _has_service_images(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+    client = await client_pool.client(machine)
+    services = await client.services()
+    for name in service_images.SERVICES:
+        service = services.get(name)
+        is_stopped_kubelet = name == "kubelet" and service is not None and service.state == "Failed"
+        if service is None or is_stopped_kubelet or not await service_images.has_image(client, service):
+            return await _booted(client_pool, machine) or await _unhealthy(client, name, service)
+    return None
 
 
 async def _kubelet_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     client = await client_pool.client(machine)
     service = (await client.services()).get("kubelet")
-    unmet = _unhealthy(machine, "kubelet", service)
+    unmet = await _unhealthy(client, "kubelet", service)
     if service is None:
         return unmet
     if outdated := await kubelet.outdated(client, service):
@@ -210,7 +235,7 @@ async def _kubelet_healthy(client_pool: ClientPool, machine: Addressable) -> Unm
 async def _kubelet_crash(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     client = await client_pool.client(machine)
     service = (await client.services()).get("kubelet")
-    if service and service.has_crashed and (unmet := _unhealthy(machine, "kubelet", service)):
+    if service and service.has_crashed and (unmet := await _unhealthy(client, "kubelet", service)):
         return await kubelet.with_last_error(client, service, unmet)
     return None
 
@@ -287,6 +312,7 @@ INSTALLED = Condition("the node to boot its installed system", _installed, is_co
 BOOTED = Condition("the node to finish booting", _booted)
 READY = Condition("the node to be running and ready", _ready)
 TIME = Condition("the clock to be synchronized", _time_synchronized)
+SERVICE_IMAGES = Condition("the images of etcd and the kubelet", _has_service_images)
 ETCD = Condition("etcd to be healthy", _etcd_healthy)
 KUBERNETES = Condition("the node's Kubernetes API to be ready", _kubernetes_ready)
 KUBELET = Condition("kubelet to be healthy", _kubelet_healthy)

@@ -26,6 +26,7 @@ from talos_stacks.health.conditions import Condition, Unmet, in_maintenance
 from talos_stacks.health.members import EtcdCluster, NodeView
 from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.health.quorum import Decision, MemberOperation
+from talos_stacks.health.service_images import JOIN_FAILURE
 
 DATA = "/var/lib/etcd/member/snap/db"
 WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"
@@ -33,8 +34,6 @@ _KUBEADM_HINT = (
     "keep the member: if it is a kubeadm node, list it in the `kubeadm` section of the stack file"
     " (docs/how-to/migrate-from-kubeadm.md); otherwise check its console"
 )
-_JOIN_FAILURE = "failed to build initial etcd cluster"
-"""The error of a service that has tried to join for 30 minutes (Talos: services/etcd.go, EtcdJoinTimeout)."""
 
 
 @dataclass(frozen=True)
@@ -261,7 +260,7 @@ async def retry_failed_joins(
         with contextlib.suppress(TalosError):
             client = await client_pool.client(node)
             service = (await client.services()).get("etcd")
-            if service and failed_before_start(service) and _JOIN_FAILURE in service.message:
+            if service and failed_before_start(service) and JOIN_FAILURE in service.message:
                 wait_options.report(progress.activity(node, "it has stopped trying to join etcd; rebooting it"))
                 with ignore_lost_connection():
                     await client.reboot()

@@ -4,6 +4,8 @@ With machine.install, a failed installer reboots the machine. It returns to main
 already partitioned. With an UnattendedInstallConfig, Talos keeps the config and retries forever.
 """
 
+import contextlib
+import re
 from dataclasses import replace
 
 from talos_stacks.clients.talos import hardware
@@ -11,6 +13,7 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as InstallStatus
 from talos_stacks.clients.talos.models import Stage
+from talos_stacks.health.pulling import INSTALLER, FailedPull, logged_error
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.health.unmet import Unmet
 
@@ -21,6 +24,9 @@ LEAVES_MAINTENANCE = 10.0
 DISK_DISCOVERY = 15.0
 """Seconds to wait for a disk that no selector matches yet."""
 _STATUSES = "UnattendedInstallStatuses.runtime"
+_PULL = re.compile(r'\bpulling "([^"]+)"')
+"""The line with which an installation begins its pull (Talos: internal/pkg/install/install.go)."""
+_PULL_ERROR = re.compile(r"error\(s\) occurred:\s*(?:failed to pull image|timeout)")
 
 
 def back_in_maintenance(name: str) -> Unmet:
@@ -38,10 +44,25 @@ async def unfinished_installation(client: Client) -> Unmet | None:
     if stage is Stage.RUNNING:
         return None
     if unmet := await unattended_installation(client):
-        return replace(unmet, final=False) if unmet.final and await _has_newer_config(client) else unmet
+        if failure := await failed_installer_pull(client):
+            return failure
+        is_outdated = unmet.final and (_PULL_ERROR.search(unmet.seen) or await _has_newer_config(client))
+        return replace(unmet, final=False) if is_outdated else unmet
     if stage is Stage.BOOTING and (await hardware.read_system_disk(client) or not await hardware.read_disks(client)):
         return None
+    if stage is Stage.INSTALLING and (failure := await failed_installer_pull(client)):
+        return failure
     return Unmet(f"the machine stage is {stage.name.lower()}", f"see `talosctl -n {client.address} dmesg`")
+
+
+async def failed_installer_pull(client: Client) -> FailedPull | None:
+    """Return the failed pull of a node that is not installed, unless its config names another installer by now."""
+    with contextlib.suppress(TalosError):
+        *earlier, log = _PULL.split(await client.dmesg())
+        error = logged_error(log, earlier[-1]) if earlier else ""
+        if error and earlier[-1] in await client.machine_configuration():
+            return FailedPull.of(client.address, INSTALLER, earlier[-1], error)
+    return None
 
 
 async def unattended_installation(client: Client) -> Unmet | None:

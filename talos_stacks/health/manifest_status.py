@@ -82,6 +82,8 @@ async def unapplied_manifests(client: Client) -> list[Unmet]:
     if applied >= listed.keys() and not (failure and is_failing and "error creating" in failure.error):
         return []
     unmet = _unmet(client, "Talos has not applied its manifests", failure.error if failure else "")
+    if not (failure or applied):
+        return [replace(unmet, hint="it applies them once etcd and the API server run")]
     return [replace(unmet, final=unmet.final and is_failing)]
 
 

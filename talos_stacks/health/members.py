@@ -8,6 +8,10 @@ from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus
 
 UNREACHABLE = "cannot connect to any control plane, so the state of etcd is unknown"
 UNREACHABLE_HINT = "check the route, the credentials and the machines' power with `talos-stacks doctor`"
+_NOT_RUNNING_HINT = (
+    "if the first update has not finished, remove its cause and run `talos-stacks up`, which bootstraps etcd; if the"
+    " control planes have lost their data, run `talos-stacks etcd restore SNAPSHOT`"
+)
 
 
 @dataclass(frozen=True)
@@ -156,6 +160,8 @@ class EtcdCluster:
             yield self._quorum_loss()
         elif self.is_unreachable:
             yield Reason(UNREACHABLE, UNREACHABLE_HINT)
+        elif self.views and all(view.up is False for view in self.views):
+            yield Reason("no control plane runs etcd", _NOT_RUNNING_HINT)
         elif not lists:
             hint = "run `talosctl etcd members` against each control plane, and restore quorum before any change"
             yield Reason("no control plane returned the etcd member list", hint)

@@ -1,6 +1,7 @@
 """Collect one node's status for the ``status`` command."""
 
 import contextlib
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -11,7 +12,9 @@ from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.models import MachineStatus, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.installation import unattended_installation
+from talos_stacks.health.installation import failed_installer_pull, unattended_installation
+from talos_stacks.health.pulling import FailedPull
+from talos_stacks.health.service_images import failed_pulls
 
 _ACTIVE, _PERSISTENT = "v1alpha1", "persistent"
 
@@ -39,6 +42,7 @@ class NodeReport:
     persistent: str | None = field(default=None, repr=False)
     certificate_until: datetime | None = None
     installation: str = ""
+    failed_pulls: Sequence[FailedPull] = ()
 
 
 async def query_node(client_pool: ClientPool, machine: Addressable) -> NodeReport:
@@ -62,6 +66,10 @@ async def query_node(client_pool: ClientPool, machine: Addressable) -> NodeRepor
         report = replace(report, schematic=await client.schematic(), time=time)
         if status.stage is not Stage.RUNNING and (unmet := await unattended_installation(client)):
             report = replace(report, installation=unmet.seen)
+        if report.installation or status.stage is Stage.INSTALLING:
+            report = replace(report, failed_pulls=list(filter(None, [await failed_installer_pull(client)])))
+        elif not status.ready:
+            report = replace(report, failed_pulls=await failed_pulls(client, await client.services()))
     return await _with_configs(report, client)
 
 

@@ -33,6 +33,7 @@ HEARTBEAT_INTERVAL = 30.0
 BRIEF_OUTAGE = 20.0
 """Seconds for which a guard repeats an unanswered query, before it assumes an answer so as not to block a repair."""
 
+_STALLED_VM_HINT = "if the console of {vm} has stopped, for example at `downloading config`, reset it on the platform"
 _NO_RESULT = Unmet("no probe finished before the timeout", "check the node's console", "the Talos API to respond")
 
 
@@ -112,16 +113,22 @@ async def find_failing(checks: Checks, credentials: Credentials, *, wait_options
     return frozenset(name for name, error in failures.items() if not error.is_endpoint_failure)
 
 
-async def wait_for_api(machine: Addressable, credentials: Credentials, *, wait_options: WaitOptions) -> bool:
+async def wait_for_api(
+    machine: Addressable, credentials: Credentials, *, wait_options: WaitOptions, vm: str = ""
+) -> bool:
     """Wait until a node responds, and return whether it is in maintenance mode. Raises NotReady.
 
     A slow response proves neither, so polling continues until the node responds with or without credentials.
+    ``vm`` is the platform's name for the node's VM, if it has one.
     """
+    responds = replace(API_RESPONDS, name=f"the Talos API {f'of {vm} ' if vm else ''}to respond")
 
     async def probe() -> bool | Unmet:
-        unmet = await first_unmet(client_pool, machine, [API_RESPONDS])
+        unmet = await first_unmet(client_pool, machine, [responds])
         if unmet is None:
             return False
+        if vm and not unmet.is_endpoint_failure:
+            unmet = replace(unmet, hint=f"{unmet.hint}; {_STALLED_VM_HINT.format(vm=vm)}")
         return unmet.seen == IN_MAINTENANCE or await in_maintenance(client_pool, machine) or unmet
 
     async with wait_options.client_pool(credentials) as client_pool:

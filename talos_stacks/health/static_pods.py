@@ -21,10 +21,12 @@ from talos_stacks.clients.talos.models import Container
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import crashes, etcd_alarms, kubelet
 from talos_stacks.health.desired_pods import DesiredPod, desired_pods, versions_of
+from talos_stacks.health.pulling import FailedPull
 from talos_stacks.health.unmet import Unmet
 
 _NAMESPACE = "kube-system"
 _MIRROR_PODS = f"/api/v1/namespaces/{_NAMESPACE}/pods?labelSelector=tier%3Dcontrol-plane&fieldSelector=spec.nodeName%3D"
+_PULL_FAILURES = ("ErrImagePull", "ImagePullBackOff")
 Json = Mapping[str, Any]
 
 
@@ -87,8 +89,7 @@ async def _status_problem(client: Client, pod: DesiredPod, container: Container)
 
     The pod's ``startTime`` is that of the old mirror pod, so only the container's start counts.
     """
-    resource = (await client.resources("k8s", "StaticPodStatuses.kubernetes.talos.dev")).get(container.pod)
-    status = MessageToDict(StaticPodStatusSpec.FromString(resource.spec).pod_status) if resource else {}
+    status = (await _statuses(client)).get(container.pod, {})
     if not _is_ready(status, container):
         return "is not ready"
     running = _container_status(status, container).get("state", {}).get("running")
@@ -96,6 +97,12 @@ async def _status_problem(client: Client, pod: DesiredPod, container: Container)
         return "is not ready"
     started = datetime.fromisoformat(running["startedAt"]).timestamp()  # in whole seconds
     return "" if started >= int(pod.changed) else "has not restarted with the new configuration yet"
+
+
+async def _statuses(client: Client) -> dict[str, Json]:
+    """Return the kubelet's status of each static pod, by ``namespace/name``."""
+    listed = await client.resources("k8s", "StaticPodStatuses.kubernetes.talos.dev")
+    return {name: MessageToDict(StaticPodStatusSpec.FromString(item.spec).pod_status) for name, item in listed.items()}
 
 
 def _is_ready(status: Json, container: Container) -> bool:
@@ -113,6 +120,11 @@ def _container_status(status: Json, container: Container) -> Json:
 
 
 async def _not_running(client: Client, pod: DesiredPod, containers: Sequence[Container]) -> Unmet:
+    for name, status in (await _statuses(client)).items():
+        for item in status.get("containerStatuses", ()) if name.startswith(f"{_NAMESPACE}/{pod.name}-") else ():
+            waiting = item.get("state", {}).get("waiting", {})
+            if waiting.get("reason") in _PULL_FAILURES and pod.image in waiting.get("message", ""):
+                return FailedPull.of(client.address, pod.name, pod.image, waiting["message"])
     for container in containers:
         if error := await crashes.last_error(client, container.path, container=True):
             final = container.image == pod.image and crashes.rejects_flag(error, pod.command)

@@ -43,6 +43,8 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "image-missing": {},  # image pulls fail
     "manifest-missing": {},  # manifest URLs return 404
     "registry-unreachable": {},  # no registry responds; Talos retries a pull for 20 minutes
+    "registry-untrusted": {},  # the registries have certificates from a private CA
+    "proxy-needed": {},  # registries respond only through a proxy or a mirror
     "installer-fails": {"exit": EXIT},  # the installer exits before changing anything
     "half-installed": {},  # the first installation fails after partitioning, and the boot media then halts
     "volume-fails": {},  # user volumes that are not ready yet fail

@@ -94,6 +94,11 @@ class Node(Model):
         return False
 
     @property
+    def vm_title(self) -> str:
+        """How to find the machine's console on its platform. It is empty if the machine is no VM."""
+        return f"the VM {self.name}" if self.is_vm else ""
+
+    @property
     def is_imported(self) -> bool:
         """Whether the node has `adopt`, so that the stack imports its VM instead of creating it."""
         return False

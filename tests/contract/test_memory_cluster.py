@@ -23,10 +23,11 @@ NAMES = [*STATES, *METAL_STATES, VM_STATE]
 ROLES = (ADMIN, ANONYMOUS)
 IMAGE = "factory.talos.dev/installer/0a1b:v1.13.8"
 WITHOUT_RECORDING = {
-    *("BlockDeviceWipe", "Containers", "Logs", "ServiceRestart", "Shutdown", "Upgrade"),
+    *("BlockDeviceWipe", "Containers", "Dmesg", "ImageList", "Logs", "ServiceRestart", "Shutdown", "Upgrade"),
     *("AddressSpecs", "AdmissionControlConfigs", "AuditPolicyConfigs", "AuthorizationConfigs", "BlockDevices"),
     *("Infos", "KubeletConfigs", "KubeletSecrets", "KubernetesRootSecrets", "KubernetesSecrets", "Members"),
     *("ExtraManifestsConfigs", "Nodenames", "StaticPods", "SystemDisks", "UnattendedInstallStatuses"),
+    *("EtcdSpecs", "StaticPodStatuses"),
 }
 NOT_COMPARED = {
     **dict.fromkeys(WITHOUT_RECORDING, "there is no recording of it"),

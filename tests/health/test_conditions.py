@@ -110,7 +110,7 @@ async def test_error_names_node_condition_observation_and_hint() -> None:
     assert problem.node == "cp-1 (127.7.0.1)"
     assert re.fullmatch(
         r"cp-1 \(127\.7\.0\.1\): waited \d+ s for etcd to be healthy; last seen: etcd is Preparing: health message; "
-        r"see `talosctl -n 127\.7\.0\.1 logs etcd`",
+        r"see `talosctl -n 127\.7\.0\.1 dmesg`",
         str(problem),
     )
 

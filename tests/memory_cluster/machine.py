@@ -189,6 +189,11 @@ class Machine:
         registry = "ghcr.io/siderolabs" if component == KUBELET.name else "registry.k8s.io"
         return _images(self.active_config).get(component, f"{registry}/{component}:{KUBERNETES}")
 
+    @property
+    def service_images(self):
+        """The simulator has the tests of their pulls. Here they are always present."""
+        return {self.image_of(KUBELET.name), self.image_of("etcd")}
+
     def join_etcd(self):
         self.member = self.cluster.etcd.add(self.hostname, self.address)
 

@@ -173,7 +173,9 @@ def _restart_service(machine, request):
 QUERIES = {
     "Containers": _containers,
     "Disks": _disks,
+    "Dmesg": lambda *_: [],
     "Hostname": lambda machine, _: {"hostname": machine.hostname},
+    "ImageList": lambda machine, _: [{"name": image} for image in sorted({*machine.images, *machine.service_images})],
     "ImagePull": lambda machine, request: _pull_image(machine, request.reference),
     "Kubeconfig": lambda *_: [{"bytes": kubeconfig_archive()}],
     "Logs": lambda *_: [],

@@ -21,6 +21,7 @@ _EMPTY = (
     "KubernetesSecrets",
     "Manifests",
     "Members",
+    "StaticPodStatuses",
     "UnattendedInstallStatuses",
 )
 
@@ -106,6 +107,7 @@ RESOURCES = {
     "ControllerManagerConfigs": _pod_config("kube-controller-manager", specs.ControllerManagerConfigSpec),
     "DiscoveredVolumes": _discovered_volumes,
     "Disks": _disks,
+    "EtcdSpecs": lambda machine: {"etcd": specs.EtcdSpecSpec(image=machine.image_of("etcd"))},
     "ExtensionStatuses": _extensions,
     "Infos": lambda machine: {"current": specs.InfoSpec(cluster_name=machine.cluster_name)},
     "KubeletSpecs": lambda machine: {"kubelet": specs.KubeletSpecSpec(image=machine.image_of("kubelet"))},

@@ -56,7 +56,8 @@ def run(options: argparse.Namespace) -> int:
     lines = format_batches(batches) or names
     plan = "\n  ".join([f"{plural(len(names), 'node')} of {cluster} will be rebooted:", *lines])
     confirm(options, "\n".join([plan, *loss_lines(context, names)]), cluster)
-    reboot = RollingReboot(context.topology, deployed, context.credentials, context.wait_options)
+    is_new = context.state is not None and not context.state.has_cluster(context.topology)
+    reboot = RollingReboot(context.topology, deployed, context.credentials, context.wait_options, is_new_cluster=is_new)
     try:
         with lock.held() as check:
             run_async(lambda: reboot.run(names, partial(asyncio.to_thread, check)))

@@ -47,6 +47,7 @@ _SCHEMATIC, _MODULES = "schematic", "modules.dep"
 """Image layers that are not extensions: one holds the schematic ID, the other lists kernel modules."""
 _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=common_pb2.NS_SYSTEM)
 """The containerd namespace for installer images. talosctl uses the same one."""
+_FIRST_INSTALLER = common_pb2.ContainerdInstance(driver=common_pb2.CONTAINERD, namespace=common_pb2.NS_SYSTEM)
 _KUBERNETES_NAMESPACE = "k8s.io"
 _CONNECTION_LOST = frozenset({Code.UNAVAILABLE})
 T = TypeVar("T")
@@ -169,6 +170,15 @@ class Client:
         if container:
             request.namespace, request.driver = _KUBERNETES_NAMESPACE, common_pb2.CRI
         return (await self._collect(self._machine.Logs, request)).decode(errors="replace")
+
+    async def dmesg(self) -> str:
+        """Return the kernel's log, which also has Talos's own messages. It may hold secrets."""
+
+        async def read_all() -> bytes:
+            batches = self._connection.download(self._machine.Dmesg, machine_pb2.DmesgRequest(), self._timeout)
+            return b"".join([batch async for batch in batches])
+
+        return (await self._with_retries(read_all)).decode(errors="replace")
 
     async def resources(self, namespace: str, kind: str) -> dict[str, Resource]:
         """Return all resources of a type by ID."""
@@ -335,9 +345,24 @@ class Client:
     async def _layers(self) -> list[bytes]:
         return [item.spec.proto_spec for item in await self._list("runtime", "ExtensionStatuses.runtime.talos.dev")]
 
-    async def pull(self, image: str, *, timeout: float = 600.0) -> None:
-        """Pull an installer image for `install`. Fails with NOT_FOUND if the image does not exist."""
-        request = image_pb2.ImageServicePullRequest(containerd=_INSTALLERS, image_ref=image)
+    async def system_images(self) -> list[str]:
+        """Return the names of the images that the node has for its services and its upgrades."""
+        request = machine_pb2.ImageListRequest(namespace=common_pb2.NS_SYSTEM)
+
+        async def list_all() -> list[str]:
+            return [
+                image.name async for image in self._connection.stream(self._machine.ImageList, request, self._timeout)
+            ]
+
+        return await self._with_retries(list_all)
+
+    async def pull(self, image: str, *, timeout: float = 600.0, is_installed: bool = True) -> None:
+        """Pull the image of an installer or a service. Fails with NOT_FOUND if the image does not exist.
+
+        A node that is not installed runs only Talos's own containerd, into which the API can pull from 1.13 on.
+        """
+        containerd = _INSTALLERS if is_installed else _FIRST_INSTALLER
+        request = image_pb2.ImageServicePullRequest(containerd=containerd, image_ref=image)
 
         async def pull_image() -> None:
             async for _ in self._connection.stream(ImageServiceStub(self._connection.channel).Pull, request, timeout):
@@ -346,7 +371,7 @@ class Client:
         try:
             await self._with_retries(pull_image, _CONNECTION_LOST)
         except TalosError as error:
-            if error.code is not Code.UNIMPLEMENTED:
+            if error.code is not Code.UNIMPLEMENTED or not is_installed:
                 raise
             await self._pull_into(common_pb2.NS_SYSTEM, image, timeout)  # before Talos 1.13
 

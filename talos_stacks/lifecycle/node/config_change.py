@@ -6,7 +6,9 @@ Left to the apply, Talos would reboot at once with all pods on the node, or from
 from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
+from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.installation import unattended_installation
 from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
@@ -19,7 +21,17 @@ from talos_stacks.releases.versions import Version, parse_tag
 class ConfigChange:
     """A pending config change of one node."""
 
-    def __init__(self, task: Outage, config: str, credentials: Credentials, wait_options: WaitOptions) -> None:
+    def __init__(
+        self,
+        task: Outage,
+        config: str,
+        credentials: Credentials,
+        wait_options: WaitOptions,
+        *,
+        has_cluster: bool = True,
+    ) -> None:
+        """Without ``has_cluster``, no control plane has etcd, so that there is neither quorum nor a Node."""
+        self._has_cluster = has_cluster
         self._task = task
         self._config = config
         self._credentials = credentials
@@ -45,7 +57,11 @@ class ConfigChange:
         if reasons:
             report = self._wait_options.report
             report(progress.activity(self._task.machine, f"its configuration needs a reboot: {', '.join(reasons)}"))
-            self.prior = await stage_and_reboot(self._task, self._config, self._credentials, report)
+            self.prior = await stage_and_reboot(
+                self._task, self._config, self._credentials, report, has_cluster=self._has_cluster
+            )
+        if not self._has_cluster:
+            return True
         # Without a reboot, do not wait for the Kubernetes API: this config may be what repairs it.
         wait_options = self._wait_options if reasons else NODE_PROBE
         self.is_uncordoned = await uncordon_node(self._task, self._credentials, wait_options, is_starting=True)
@@ -61,8 +77,11 @@ class ConfigChange:
         async def query() -> list[str] | Unmet | None:
             client = await client_pool.client(machine)
             try:
-                if (await client.machine_status()).stage.is_going_down:
+                stage = (await client.machine_status()).stage
+                if stage.is_going_down:
                     return GOING_DOWN
+                if stage is Stage.INSTALLING or (stage is Stage.BOOTING and await unattended_installation(client)):
+                    return []  # The installation ends with a reboot, and an earlier one would lose the config.
                 dry_run = await client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True)
                 running = parse_tag((await client.version()).tag) or talos
                 effects = effects_of_texts(await client.machine_configuration(), self._config, running.minor)

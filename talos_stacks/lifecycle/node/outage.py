@@ -86,11 +86,14 @@ class NodeOutage:
         *,
         holds_quorum_lock: bool = False,
         successor: NodeRef | None = None,
+        has_cluster: bool = True,
     ) -> None:
         """Set ``holds_quorum_lock`` if the caller has the lock already, because the node goes down after the action.
 
-        ``successor`` is the node that takes the place of this one after a removal.
+        ``successor`` is the node that takes the place of this one after a removal. Without ``has_cluster``, no control
+        plane has etcd, so only the machine's identity is checked.
         """
+        self._has_cluster = has_cluster
         self.node = MachineNode(task, client_pool, wait_options)
         self.prior = PriorState()
         self._task, self._machine = task, task.machine
@@ -137,7 +140,7 @@ class NodeOutage:
         Nothing else shows whether a plain reboot has happened, so a marker on the Node records it. The command removes
         that marker when it ends, with ``forgetting_command``.
         """
-        node = await self.read_marked_node()
+        node = await self.read_marked_node() if self._has_cluster else None
         marker = command_marker_in(node.annotations) if node else None
         if marker and marker.command == command and marker.boot != boot:
             self.resume(marker)
@@ -202,6 +205,8 @@ class NodeOutage:
 
     async def _prepare(self, disruption: Disruption) -> None:
         await require_identity(self._client_pool, self._machine)  # before the drain, which finds the Node by address
+        if not self._has_cluster:
+            return
         await self._wait_for_quorum(disruption)
         # A removal has just read the Node, and its machine may not run Talos.
         is_ready = disruption in _REMOVALS or await self._is_machine_ready()
@@ -307,7 +312,7 @@ class NodeOutage:
         self._has_checked_workload = True
 
     def _is_member(self, disruption: Disruption) -> bool:
-        return self._task.is_control_plane and disruption is not Disruption.REMOVAL
+        return self._has_cluster and self._task.is_control_plane and disruption is not Disruption.REMOVAL
 
     async def _wait_for_quorum(self, disruption: Disruption) -> None:
         if disruption is Disruption.MEMBER_REMOVAL:

@@ -9,7 +9,9 @@ from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeTask, Outage, PriorState
 
 
-async def stage_and_reboot(task: Outage, configuration: str, credentials: Credentials, report: Report) -> PriorState:
+async def stage_and_reboot(
+    task: Outage, configuration: str, credentials: Credentials, report: Report, *, has_cluster: bool = True
+) -> PriorState:
     """Drain the node, stage the config and reboot. Return the node's state before.
 
     This succeeds once the node has rebooted, healthy or not: a bad config must reach the Pulumi state, or reverting it
@@ -18,7 +20,7 @@ async def stage_and_reboot(task: Outage, configuration: str, credentials: Creden
     """
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
-        outage = NodeOutage(task, client_pool, wait_options)
+        outage = NodeOutage(task, client_pool, wait_options, has_cluster=has_cluster)
         node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
         boot = await node_reboot.current_boot()
 

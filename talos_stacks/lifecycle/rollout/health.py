@@ -17,12 +17,15 @@ from talos_stacks.health.conditions import (
     API_RESPONDS,
     INSTALLED,
     READY,
+    SERVICE_IMAGES,
+    TIME,
     WORKER,
     control_plane,
     unless_in_maintenance,
 )
 from talos_stacks.health.polling import Report, WaitOptions, assume, find_failing, label, not_ready, wait, wait_for_api
 from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
+from talos_stacks.health.pull_retry import retrying_pulls
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import wait_for_configs
 from talos_stacks.lifecycle.node.spec import with_moved
@@ -172,7 +175,7 @@ class HealthProbe:
 
         The Talos provider would wait for the node too, but without logging why.
         """
-        return await wait_for_api(node, await self._credentials(), wait_options=self._wait_options)
+        return await wait_for_api(node, await self._credentials(), wait_options=self._wait_options, vm=node.vm_title)
 
     async def wait_for_config(self, node: Node) -> str:
         """Return the node's active config once Talos has no revert ahead, or "" if the node has none.
@@ -223,7 +226,18 @@ class HealthProbe:
 
     async def wait_until_installed(self, *nodes: Node) -> None:
         """Wait until configured nodes run from their disks. A failed installation ends the wait for its node."""
-        await wait([(node, [INSTALLED]) for node in nodes], await self._credentials(), wait_options=self._wait_options)
+        checks = [(node, retrying_pulls([INSTALLED], self._wait_options)) for node in nodes]
+        await wait(checks, await self._credentials(), wait_options=self._wait_options)
+
+    async def wait_until_can_bootstrap(self, node: Node) -> None:
+        """Wait until the node is installed and has the images of its services.
+
+        Talos would accept a bootstrap earlier, but keeps it only in memory until it has pulled etcd. A reboot would
+        lose it, and a node that got its image after the update had failed could start a second cluster.
+        """
+        await self.wait_until_installed(node)
+        conditions = retrying_pulls([TIME, SERVICE_IMAGES], self._wait_options, restarts_etcd=False)
+        await wait([(node, conditions)], await self._credentials(), wait_options=self._wait_options)
 
     async def wait_until_healthy(self, node: Node, *, timeout: float | None = None) -> None:
         """Wait until the node is healthy. A control plane must also be a voting etcd member."""
@@ -234,7 +248,7 @@ class HealthProbe:
                 node, self._topology.controlplanes, credentials, wait_options=wait_options, leaving=self._leaving
             )
         else:
-            await wait([(node, WORKER)], credentials, wait_options=wait_options)
+            await wait([(node, retrying_pulls(WORKER, wait_options))], credentials, wait_options=wait_options)
 
     async def wait_until_ready(self, node: Node) -> None:
         """Wait until Talos reports the machine as ready, which requires a Ready Node."""

@@ -6,7 +6,7 @@ from functools import partial
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import Report, WaitOptions
+from talos_stacks.health.polling import Report, WaitOptions, all_of
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
@@ -39,14 +39,19 @@ class RollingReboot:
         deployed: Collection[str],
         credentials: Credentials,
         wait_options: WaitOptions,
+        *,
+        is_new_cluster: bool = False,
     ) -> None:
-        """``deployed`` names the nodes in the state."""
+        """``deployed`` names the nodes in the state. ``is_new_cluster`` says that the state has no bootstrap."""
+        self._is_new_cluster = is_new_cluster
         self._credentials, self._wait_options = credentials, wait_options
         self._members = possible_members(topology, deployed)
         held = [node.name for node in topology.held]
         self._topology = topology = topology.without_held_nodes()
         leaving = [node for node in self._members if node not in topology.controlplanes]
-        self._probe = probe = HealthProbe(topology, leaving, self._get_credentials, wait_options, held=held)
+        self._probe = probe = HealthProbe(
+            topology, leaving, self._get_credentials, wait_options, held=held, is_new_cluster=is_new_cluster
+        )
         soak = Soak.of(topology, self._members, self._get_credentials, wait_options)
         self._runner = NodeRunner(
             topology,
@@ -65,6 +70,11 @@ class RollingReboot:
         ``check_no_update`` raises if an update of the stack runs. Raises OperationError, NotReady and TalosError.
         """
         nodes = [self._topology.node(name) for name in RolloutOrder.of(self._topology).positions if name in names]
+        # The workers of a cluster that has lost its etcd still run pods.
+        may_skip_gates = self._is_new_cluster or all(node.is_controlplane for node in nodes)
+        if may_skip_gates and await self._probe.etcd_exists() is False:
+            await all_of(self._reboot_without_cluster(node, check_no_update) for node in nodes)
+            return
         members = [NodeRef.of(node) for node in self._members]
         interrupted = await self._find_interrupted(nodes, members)
         change = NodeChange(_COMMAND, nodes=names, takes_down=True)
@@ -108,6 +118,13 @@ class RollingReboot:
                 self.rebooted.append(node.name)
         self._wait_options.report(progress.activity(node, "is back"))
 
+    async def _reboot_without_cluster(self, node: Node, check_no_update: Check) -> None:
+        """Without etcd, there is nothing to protect, and no node can become healthy."""
+        await check_no_update()
+        task = Outage(**outage_fields(self._topology, node, self._members))
+        await reboot_node(task, self._credentials, self._wait_options.report, has_cluster=False)
+        self.rebooted.append(node.name)
+
     async def _may_be_cordoned(self, node: Node) -> bool:
         records = await read_open_records([node], self._members, self._credentials)
         return isinstance(records, Unknown) or node.name in records.names_with(Work.DRAIN)
@@ -116,13 +133,15 @@ class RollingReboot:
         return self._credentials
 
 
-async def reboot_node(task: Outage, credentials: Credentials, report: Report) -> PriorState:
+async def reboot_node(
+    task: Outage, credentials: Credentials, report: Report, *, has_cluster: bool = True
+) -> PriorState:
     """Drain and reboot one node, unless an interrupted run has. Return its state before. Raises OperationError."""
     async with operation_context(task.timeout, credentials, report) as (client_pool, wait_options):
-        outage = NodeOutage(task, client_pool, wait_options)
+        outage = NodeOutage(task, client_pool, wait_options, has_cluster=has_cluster)
         node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
         boot = await node_reboot.current_boot()
-        report(progress.step(task.machine, "drain and reboot"))
+        report(progress.step(task.machine, "drain and reboot" if has_cluster else "reboot"))
         reboot, wait = partial(node_reboot.reboot, boot), partial(node_reboot.wait_for_reboot, boot)
         await outage.take_down_once(_COMMAND, boot, Disruption.REBOOT, reboot, wait)
     return outage.prior

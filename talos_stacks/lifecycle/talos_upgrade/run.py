@@ -254,7 +254,7 @@ class _Upgrade:
             raise OperationError(
                 f"{label(self._machine)}: did not accept the upgrade within {self._release.timeout:.0f} s, although the"
                 f" node answers; Talos pulls {self._release.image} first:"
-                f" {registry_hint(self._machine, self._release.image)}"
+                f" {registry_hint(self._machine.address, self._release.image)}"
             ) from error
 
     async def _is_same_boot(self, boot: str) -> bool:

@@ -111,6 +111,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
 
     kubernetes = Path(settings["kubernetes"]) if settings["kubernetes"] else None
     simulator = Simulator(run, Path(settings["etcd"]), Path(settings["etcdutl"]), kubernetes, float(settings["speed"]))
+    simulator.simulation.is_isolated = bool(settings["sealed"])
     loop, storage = asyncio.get_running_loop(), None
 
     def record(event: JournalEvent, **fields: Unpack[Details]) -> None:

@@ -18,7 +18,7 @@ from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.configuration import ConfigRejectedError, parse_config
 from talos_stacks.simulator.machine.controllers.extra_manifests import ExtraManifests
 from talos_stacks.simulator.machine.controllers.kubelet_service import KubeletService
-from talos_stacks.simulator.machine.controllers.log import ControllerLog
+from talos_stacks.simulator.machine.controllers.log import ControllerLog, KernelLog
 from talos_stacks.simulator.machine.controllers.node_apply import apply_node, node_spec
 from talos_stacks.simulator.machine.controllers.service_accounts import ServiceAccounts
 from talos_stacks.simulator.machine.controllers.static_pods import StaticPods
@@ -97,6 +97,7 @@ class BootSession:
         self.static_pods = StaticPods(self)
         self.user_pods = UserPods(self)
         self.controller_log = ControllerLog()
+        self.kernel_log = KernelLog()
         self.extra_manifests = ExtraManifests(self)
         self.kubelet_service = KubeletService(self)
         self._service_accounts = ServiceAccounts(self)

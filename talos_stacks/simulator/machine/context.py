@@ -6,7 +6,7 @@ from typing import Any, Protocol, Unpack
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine.controllers.log import ControllerLog
+from talos_stacks.simulator.machine.controllers.log import ControllerLog, KernelLog
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.pods import Container
@@ -21,6 +21,7 @@ class BootContext(NodeView, Protocol):
     simulation: Simulation
     machine: MachineState
     controller_log: ControllerLog
+    kernel_log: KernelLog
     ended_with: asyncio.Future[str]
     text: str | None
     """The YAML of the configuration in effect."""

@@ -2,12 +2,14 @@
 
 BOOT = 20.0  # from power-on until the Talos API serves
 FIRMWARE = 10.0  # from a reboot to the next boot; a client that polls every second must notice the outage
-INSTALL = 30.0  # pulling the installer and writing the disk
+INSTALL = 24.0  # writing the disk, after the pull of the installer
 INSTALL_RETRY = 30.0  # between two unattended installations; Talos backs off exponentially
 VOLUME = 5.0  # from a configuration until its user volumes are provisioned
 VOLUME_RETRY = 30.0  # the retry ticker in Talos's volume_manager.go
 UPGRADE = 30.0  # running the installer next to the running version
-PULL = 6.0  # pulling an installer image
+PULL = 6.0  # pulling an image
+DIAL_TIMEOUT = 30.0  # until a connection to a silent registry fails
+PULL_BACKOFF = 40.0  # between the kubelet's attempts to pull; the real pause doubles from 10 to 300 s
 DOWNLOAD = 2.0  # downloading a manifest
 FATAL = 10.0  # from a fatal error to the reboot
 STOP = 4.0  # stopping pods and services before a reboot

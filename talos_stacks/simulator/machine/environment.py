@@ -58,6 +58,8 @@ class Simulation:
     """False if the kubeadm API servers lack the keys that the real ones have, and so could not read Talos's Secrets."""
     has_fixed_wiring: bool = True
     """Whether a machine is lost if it changes its VLAN or gateway, or stops admitting its operator."""
+    is_isolated: bool = False
+    """Whether the lab has a network namespace of its own, in which it may change the routes."""
     leases: dict[str, dict[str, float]] = field(default_factory=lambda: defaultdict(dict))
     """The Unix time of the last renewal by cluster and Node, for the mini API server. This saves etcd the writes."""
     frozen: dict[str, Reports] = field(default_factory=dict)

@@ -8,7 +8,7 @@ from collections import Counter
 from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.pulls import etcd_image
 
 INTERVAL = 900.0
 """Simulated seconds between two sweeps."""
@@ -32,8 +32,8 @@ class ImageCollector:
     def sweep(self) -> None:
         """Count one more interval for each unused image, and delete those whose grace period is over."""
         machine = self._session.machine
-        kubelet = section(self._session.settings.machine.get("kubelet")).get("image")
-        unused = [image for namespace, image in sorted(machine.images) if namespace == NS_SYSTEM and image != kubelet]
+        used = (self._session.settings.image("kubelet"), etcd_image(self._session))
+        unused = [image for namespace, image in sorted(machine.images) if namespace == NS_SYSTEM and image not in used]
         self._sweeps = Counter({image: self._sweeps[image] + 1 for image in unused})
         for image in unused:
             if self._sweeps[image] > GRACE_SWEEPS:

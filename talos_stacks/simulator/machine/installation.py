@@ -2,7 +2,7 @@
 
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as Status
 from talos_stacks.simulator.journal import Erasure, JournalEvent
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import durations, pulls
 from talos_stacks.simulator.machine.block import install_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.devices import Disk
@@ -43,11 +43,16 @@ async def _install_unattended(session: BootSession) -> None:
 async def _run_installer(session: BootSession, disk: Disk | None) -> str:
     """Return the error, or an empty string."""
     machine = session.machine
-    await session.clock.sleep(durations.INSTALL)
+    image = session.settings.installer
     if not disk:
+        await session.clock.sleep(durations.INSTALL)
         return f"lstat {section(session.settings.machine.get('install')).get('disk')}: no such file or directory"
-    if error := machine.pull_error(session.settings.installer):
-        return error
+    session.kernel_log.write(f'[talos] pulling "{image}"')
+    try:
+        await pulls.pull_with_retries(session, image)
+    except pulls.PullError as error:
+        return str(error)
+    await session.clock.sleep(durations.INSTALL)
     if disk.readonly or disk.cdrom:
         return f"open {disk.name}: read-only file system"
     if machine.fault("full-disk"):
@@ -57,5 +62,5 @@ async def _run_installer(session: BootSession, disk: Disk | None) -> str:
     machine.partitions.make_system_disk(disk.name)
     if machine.fault("half-installed"):
         return "failed to install the boot loader"
-    machine.install(session.settings.installer, session.text)
+    machine.install(image, session.text)
     return ""

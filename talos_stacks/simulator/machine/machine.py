@@ -3,6 +3,7 @@
 import asyncio
 import shutil
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -20,6 +21,7 @@ from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
 from talos_stacks.simulator.machine.system_disk import BootEntry
+from talos_stacks.simulator.networking.loopback import without_route
 
 
 class SimulatedMachine(MachineState):
@@ -142,7 +144,10 @@ class SimulatedMachine(MachineState):
             self.wipe_etcd()
         if self.fault("disks-swap"):
             self._swap_disk_names()
-        await self.simulation.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
+        # As in a VM of Proxmox VE, nothing answers ARP until Talos has configured the network.
+        is_silent = self.hardware.preinstalled and self.simulation.is_isolated
+        with without_route(self.hardware.address) if is_silent else nullcontext():
+            await self.simulation.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
         self.record(JournalEvent.BOOT, version=self.version)
 
     def _swap_disk_names(self) -> None:

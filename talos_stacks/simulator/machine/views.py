@@ -88,6 +88,7 @@ class StaticPodsView(Protocol):
 
     rendered: dict[str, Pod]
     polled: dict[str, Pod]
+    pull_errors: dict[str, str]
     issued_for: list[str]
 
     async def start(self) -> None:

@@ -4,10 +4,12 @@ import contextlib
 import os
 import socket
 import struct
+from collections.abc import Iterator
 from pathlib import Path
 
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 0x1
-RTM_NEWROUTE, NLM_F_CREATE_WITH_ACK = 24, 0x1 | 0x4 | 0x400
+RTM_NEWROUTE, RTM_DELROUTE, NLM_F_REQUEST_WITH_ACK, NLM_F_CREATE = 24, 25, 0x1 | 0x4, 0x400
+RTN_UNREACHABLE = 7
 RT_TABLE_LOCAL, RTPROT_STATIC, RT_SCOPE_HOST, RTN_LOCAL, RTA_DST, RTA_OIF = 255, 4, 254, 2, 1, 4
 
 NONLOCAL_BIND = Path("/proc/sys/net/ipv6/ip_nonlocal_bind")
@@ -54,6 +56,20 @@ def make_address_local(address: str) -> None:
     _add_local_route(family, socket.inet_pton(family, address))
 
 
+@contextlib.contextmanager
+def without_route(address: str) -> Iterator[None]:
+    """Let connections to an IP address fail with "no route to host" during the block. It cannot be bound meanwhile."""
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    packed = socket.inet_pton(family, address)
+    route = struct.pack("8BI", family, 8 * len(packed), 0, 0, RT_TABLE_LOCAL, RTPROT_STATIC, 0, RTN_UNREACHABLE, 0)
+    body = route + struct.pack("HH", 4 + len(packed), RTA_DST) + packed
+    _send_to_kernel(RTM_NEWROUTE, NLM_F_CREATE, body)
+    try:
+        yield
+    finally:
+        _send_to_kernel(RTM_DELROUTE, 0, body)
+
+
 def _add_local_route(family: int, address: bytes = b"") -> None:
     """Do the equivalent of ``ip route add local ADDRESS dev lo``, by default for all addresses."""
     route = struct.pack(
@@ -62,7 +78,11 @@ def _add_local_route(family: int, address: bytes = b"") -> None:
     body = route + struct.pack("HHI", 8, RTA_OIF, socket.if_nametoindex("lo"))
     if address:
         body += struct.pack("HH", 4 + len(address), RTA_DST) + address
-    header = struct.pack("IHHII", 16 + len(body), RTM_NEWROUTE, NLM_F_CREATE_WITH_ACK, 1, 0)
+    _send_to_kernel(RTM_NEWROUTE, NLM_F_CREATE, body)
+
+
+def _send_to_kernel(kind: int, flags: int, body: bytes) -> None:
+    header = struct.pack("IHHII", 16 + len(body), kind, NLM_F_REQUEST_WITH_ACK | flags, 1, 0)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0) as netlink:
         netlink.send(header + body)
         (code,) = struct.unpack("i", netlink.recv(4096)[16:20])

@@ -11,7 +11,7 @@ from talos_stacks.components.rollout.prepull import InstallerPullError, pull_ins
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.health.polling import WaitOptions
-from tests.lifecycle.talos_upgrade.pulls import retry_pulls_silently, with_and_without_retries
+from tests.lifecycle.talos_upgrade.pulls import TIMEOUT, retry_pulls_silently, with_and_without_retries
 from tests.simulator.machine.lab import Lab, running
 from tests.simulator.machine.patches import SCHEMATIC
 from tests.simulator.machine.support import NEXT, start_machine_with_version
@@ -38,12 +38,12 @@ async def pull(lab: Lab) -> dict[str, bool]:
 
 @with_and_without_retries
 async def test_node_that_cannot_reach_the_registry_stops_the_upgrade(
-    lab: Lab, monkeypatch: pytest.MonkeyPatch, retries: bool, error: str
+    lab: Lab, monkeypatch: pytest.MonkeyPatch, retries: bool
 ) -> None:
     lab.faults.set("a", "registry-unreachable")
     if retries:
         retry_pulls_silently(monkeypatch)
-    with pytest.raises(InstallerPullError, match=rf"a \(.*\): cannot pull {NEXT}: .*{error}"):
+    with pytest.raises(InstallerPullError, match=rf"a \(.*\): cannot pull {NEXT}: .*{TIMEOUT}"):
         await pull(lab)
 
 

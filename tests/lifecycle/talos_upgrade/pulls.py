@@ -10,11 +10,8 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.simulator.machine import releases
 
 HINT = r"check that the node can reach factory\.talos\.dev .*`talosctl -n [\d.]+ dmesg`"
-with_and_without_retries = pytest.mark.parametrize(
-    ("retries", "error"),
-    [(False, "dial tcp: i/o timeout"), (True, f"the pull timed out.*{HINT}")],
-    ids=["one attempt", "silent retries"],
-)
+TIMEOUT = r"dial tcp \S+ i/o timeout; give the node a way to \S+ with network\.proxy or network\.registryMirrors"
+with_and_without_retries = pytest.mark.parametrize("retries", [False, True], ids=["one attempt", "silent retries"])
 
 
 def retry_pulls_silently(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -23,6 +20,6 @@ def retry_pulls_silently(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("pull", "pull_component"):
 
         def shortened(client: Client, call: Any, *arguments: Any, timeout: float) -> Any:
-            return call(client, *arguments, timeout=0.5)
+            return call(client, *arguments, timeout=1)
 
         monkeypatch.setattr(Client, name, partialmethod(shortened, getattr(Client, name)))

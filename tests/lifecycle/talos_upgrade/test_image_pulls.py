@@ -14,7 +14,7 @@ from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
 from tests.lifecycle.kubernetes_upgrade.support import KubernetesUpgrade
 from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
-from tests.lifecycle.talos_upgrade.pulls import HINT, retry_pulls_silently, with_and_without_retries
+from tests.lifecycle.talos_upgrade.pulls import HINT, TIMEOUT, retry_pulls_silently, with_and_without_retries
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab
 
@@ -33,7 +33,7 @@ async def test_kubernetes_upgrade_names_the_unreachable_registry(cluster: Lab, m
     upgrade = KubernetesUpgrade(cluster)
     cluster.faults.set("w1", "registry-unreachable")
     retry_pulls_silently(monkeypatch)
-    with pytest.raises(OperationError, match=r"w1 \(.*\): cannot pull .*: the pull timed out.* can reach ghcr\.io "):
+    with pytest.raises(OperationError, match=rf"w1 \(.*\): cannot pull ghcr\.io/.*{TIMEOUT}"):
         await upgrade.run()
     cluster.faults.clear("w1")
     assert upgrade.changes == []
@@ -55,7 +55,7 @@ async def test_kubelet_is_kept_if_its_deleted_image_cannot_be_pulled(
 @with_and_without_retries
 @pytest.mark.parametrize("staged", [False, True])
 async def test_unreachable_registry_is_named_before_the_drain(
-    cluster: Lab, monkeypatch: pytest.MonkeyPatch, keep_install_field, staged: bool, retries: bool, error: str
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch, keep_install_field, staged: bool, retries: bool
 ) -> None:
     if staged:
         await keep_install_field("w1")
@@ -65,7 +65,7 @@ async def test_unreachable_registry_is_named_before_the_drain(
         if retries:
             retry_pulls_silently(patch)
         patch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", blocked_drain)
-        with pytest.raises(OperationError, match=rf"w1 \(.*\): cannot pull {upgrade.release.image}: .*{error}"):
+        with pytest.raises(OperationError, match=rf"w1 \(.*\): cannot pull {upgrade.release.image}: .*{TIMEOUT}"):
             await upgrade.run()
     cluster.faults.clear("w1")
     assert await upgrade.leftovers() == []

@@ -7,8 +7,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI, NS_SYSTEM
 from talos_stacks.clients.talos.gen.machine_pb2 import ImagePullRequest
-from talos_stacks.simulator.machine import image_gc
-from talos_stacks.simulator.machine.api import images
+from talos_stacks.simulator.machine import image_gc, pulls
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import NEXT, pull, request_of, start_machine_with_version
@@ -28,11 +27,10 @@ async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:
 async def test_pull_is_retried_silently_until_registry_responds(lab: Lab) -> None:
     machine = await start_machine_with_version(lab, "v1.13.9")
     lab.faults.set(machine.name, "registry-unreachable")
-    with lab.clock.paused():
-        pulling = asyncio.create_task(pull(lab, machine, NEXT))
-        await until(lambda: lab.events("pull-failed"), "a failed attempt")
-        assert not pulling.done()
-        lab.faults.clear(machine.name)
+    pulling = asyncio.create_task(pull(lab, machine, NEXT))
+    await until(lambda: lab.events("pull-failed"), "a failed attempt")
+    assert not pulling.done()
+    lab.faults.clear(machine.name)
     assert "@sha256:" in await pulling
 
 
@@ -40,10 +38,10 @@ async def test_pull_is_retried_silently_until_registry_responds(lab: Lab) -> Non
 async def test_unreachable_registry_is_retried_only_before_1_14(
     lab: Lab, monkeypatch: pytest.MonkeyPatch, version: str, retried: bool
 ) -> None:
-    monkeypatch.setattr(images, "_RETRY_FOR", 120.0)
+    monkeypatch.setattr(pulls, "_PAUSES", (0, 5))
     machine = await start_machine_with_version(lab, version)
     lab.faults.set(machine.name, "registry-unreachable")
-    with pytest.raises(GRPCError, match="i/o timeout") as error:
+    with pytest.raises(GRPCError, match="occurred:\n\ttimeout$" if retried else "i/o timeout") as error:
         await pull(lab, machine, NEXT)
     assert error.value.status is Status.UNKNOWN
     assert (len(lab.events("pull-failed")) > 1) is retried

@@ -264,7 +264,8 @@ def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator
             )
         if report.status and report.schematic is None:
             yield f"{node.name}: it did not report its schematic, so a pending installation is unknown; try again"
-        if report.installation:
+        yield from (f"{node.name}: {pull.seen}; {pull.hint}" for pull in report.failed_pulls)
+        if report.installation and not report.failed_pulls:
             yield f"{node.name}: {report.installation}"
         if inspection := observed.inspections.get(node.name):
             yield from (f"{node.name}: {fault}" for fault in inspection.all_faults if fault != SECURE_BOOT_OFF)

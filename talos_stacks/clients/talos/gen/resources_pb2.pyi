@@ -523,6 +523,27 @@ class SchedulerConfigSpec(_message.Message):
 Global___SchedulerConfigSpec: _TypeAlias = SchedulerConfigSpec  # noqa: Y015
 
 @_typing.final
+class EtcdSpecSpec(_message.Message):
+    """etcd: EtcdSpecs.etcd.talos.dev, id "etcd"."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    IMAGE_FIELD_NUMBER: _builtins.int
+    image: _builtins.str
+    def __init__(
+        self,
+        *,
+        image: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["image", b"image"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___EtcdSpecSpec: _TypeAlias = EtcdSpecSpec  # noqa: Y015
+
+@_typing.final
 class KubeletSpecSpec(_message.Message):
     """k8s: KubeletSpecs.kubernetes.talos.dev, id "kubelet"."""
 

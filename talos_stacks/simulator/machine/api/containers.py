@@ -1,4 +1,4 @@
-"""The Containers, Logs, List and ServiceRestart RPCs.
+"""The Containers, Dmesg, Logs, List and ServiceRestart RPCs.
 
 Sources: Talos v1.13.9 v1alpha1_server.go and internal/pkg/containers/cri/cri.go.
 """
@@ -31,6 +31,8 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
     """Stream the last lines of the log of the kubelet or of a static pod's container."""
     request, session = call.request, call.session
     now = datetime.now(UTC)
+    if request.id in ("etcd", "kubelet") and not _has_started(session, request.id):
+        raise GRPCError(Status.UNKNOWN, f'log "{request.id}" was not registered')
     if request.id == "kubelet":
         quoted = session.kubelet_service.error.replace('"', '\\"')
         failed = f'E{now:%m%d %H:%M:%S.%f} 1 run.go:72] "command failed" err="failed to parse kubelet flag: {quoted}"'
@@ -47,6 +49,18 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
         raise GRPCError(Status.UNKNOWN, f'container "{request.id}" not found')
     for line in lines if request.tail_lines < 0 else lines[max(len(lines) - request.tail_lines, 0) :]:
         yield common_pb2.Data(bytes=f"{line}\n".encode())
+
+
+async def dmesg(call: Call) -> AsyncIterator[common_pb2.Data]:
+    """Stream the kernel's log, which has only the lines about pulls here."""
+    for line in list(call.session.kernel_log.lines):
+        yield common_pb2.Data(bytes=f"{line}\n".encode())
+
+
+def _has_started(session: BootSession, service: str) -> bool:
+    if service == "kubelet":
+        return session.kubelet_service.has_run
+    return session.etcd is not None and session.etcd.has_run
 
 
 async def list_files(call: Call) -> AsyncIterator[machine_pb2.FileInfo]:
@@ -119,6 +133,7 @@ def _container_id(session: BootSession, container: Container) -> str:
 
 CONTAINERS: Mapping[str, RpcHandler] = {
     "/machine.MachineService/Containers": containers,
+    "/machine.MachineService/Dmesg": dmesg,
     "/machine.MachineService/Logs": logs,
     "/machine.MachineService/List": list_files,
     "/machine.MachineService/ServiceRestart": restart_service,

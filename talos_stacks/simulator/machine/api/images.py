@@ -9,7 +9,7 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen import common_pb2, image_pb2, machine_pb2
 from talos_stacks.releases.versions import ImageRef
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations, releases
+from talos_stacks.simulator.machine import pulls, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.boot_session import BootSession
 
@@ -20,7 +20,6 @@ _REFERENCE = re.compile(
 )
 """An image reference as containerd parses it. A tag or digest is required, because no installer is tagged `latest`."""
 _SIZE = 100_000_000  # bytes of an image's only layer
-_RETRY_FOR, _RETRY_EVERY = 1200.0, 60.0  # simulated seconds
 
 
 async def fetch(session: BootSession, image: str, *, retries: bool = True) -> None:
@@ -30,19 +29,15 @@ async def fetch(session: BootSession, image: str, *, retries: bool = True) -> No
     (Talos v1.13.9, internal/pkg/containers/image/image.go).
     """
     _validate_reference(image)
-    machine, clock = session.machine, session.clock
-    failure = f'failed to pull image "{image}": failed to resolve reference "{image}"'
-    attempts = int(_RETRY_FOR / _RETRY_EVERY) if retries else 1
-    while machine.fault("registry-unreachable"):
-        machine.record(JournalEvent.PULL_FAILED, image=image)
-        attempts -= 1
-        if not attempts:
-            raise GRPCError(Status.UNKNOWN, f"{failure}: failed to do request: dial tcp: i/o timeout")
-        await clock.sleep(_RETRY_EVERY)
-    await clock.sleep(durations.PULL)
-    if error := machine.pull_error(image):
-        prefix = "1 error(s) occurred:\n\t" if retries else ""
-        raise GRPCError(Status.NOT_FOUND, f"error pulling image: {prefix}{failure}: {error}")
+    try:
+        if retries:
+            await pulls.pull_with_retries(session, image, not_found_retries=0)
+        else:
+            await pulls.pull_once(session, image)
+    except pulls.PullError as error:
+        if str(error).endswith(pulls.NOT_FOUND):
+            raise GRPCError(Status.NOT_FOUND, f"error pulling image: {error}") from None
+        raise GRPCError(Status.UNKNOWN, str(error)) from None
 
 
 async def _fetch_if_absent(session: BootSession, namespace: int, image: str) -> bool:
@@ -67,6 +62,10 @@ async def pull(call: Call) -> AsyncIterator[image_pb2.ImageServicePullResponse]:
     _validate_reference(image)
     if namespace == common_pb2.NS_UNKNOWN:
         raise GRPCError(Status.INVALID_ARGUMENT, "unsupported containerd namespace")
+    if call.request.containerd.driver == common_pb2.CONTAINERD:  # Talos's own containerd, whose store is in memory
+        await fetch(call.session, image, retries=releases.minor(call.session.entry.version) < releases.SINGLE_PULL)
+        yield image_pb2.ImageServicePullResponse(name=image)
+        return
     if await _fetch_if_absent(call.session, namespace, image):  # a failed pull sends no progress, as recorded
         yield _progress(image, 0)
         yield _progress(image, _SIZE)
@@ -79,6 +78,13 @@ async def images(call: Call) -> AsyncIterator[image_pb2.ImageServiceListResponse
     for namespace, image in sorted(call.session.machine.images):
         if namespace == requested:
             yield image_pb2.ImageServiceListResponse(name=image)
+
+
+async def image_list(call: Call) -> AsyncIterator[machine_pb2.ImageListResponse]:
+    """List the images in a namespace of the CRI's containerd."""
+    for namespace, image in sorted(call.session.machine.images):
+        if namespace == call.request.namespace:
+            yield machine_pb2.ImageListResponse(name=image)
 
 
 def _validate_reference(image: str) -> None:
@@ -106,6 +112,7 @@ def _progress(image: str, offset: int) -> image_pb2.ImageServicePullResponse:
 
 
 IMAGES: Mapping[str, RpcHandler] = {
+    "/machine.MachineService/ImageList": image_list,
     "/machine.MachineService/ImagePull": image_pull,
     "/machine.ImageService/Pull": pull,
     "/machine.ImageService/List": images,

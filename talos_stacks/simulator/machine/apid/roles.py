@@ -13,6 +13,7 @@ _ADMINISTER = frozenset({ADMIN})
 
 _MACHINE: Mapping[str, frozenset[str]] = {
     **dict.fromkeys(("Version", "Hostname", "Memory", "ServiceList", "Events", "Containers", "Logs", "List"), _READ),
+    **dict.fromkeys(("Dmesg", "ImageList"), _READ),
     **dict.fromkeys(("EtcdMemberList", "EtcdStatus", "EtcdAlarmList"), _READ | {ETCD_BACKUP}),
     **dict.fromkeys(("Reboot", "Shutdown", "ServiceRestart"), _OPERATE),
     **dict.fromkeys(("ImagePull", "EtcdAlarmDisarm", "EtcdDefragment"), _OPERATE),

@@ -1,4 +1,4 @@
-"""The log of Talos's controllers, in the format of `talosctl logs controller-runtime` on v1.13.9."""
+"""The logs of one boot, in the formats of `talosctl logs controller-runtime` on v1.13.9 and of `talosctl dmesg`."""
 
 import json
 from collections import deque
@@ -8,8 +8,19 @@ from datetime import UTC, datetime
 _LINES = 5000
 
 
+class KernelLog:
+    """The most recent lines that Talos has written to the kernel's log."""
+
+    def __init__(self) -> None:
+        self.lines: deque[str] = deque(maxlen=_LINES)
+
+    def write(self, message: str) -> None:
+        """Append a line."""
+        self.lines.append(f"user: warning: [{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}]: {message}")
+
+
 class ControllerLog:
-    """The most recent lines of one boot."""
+    """The most recent lines of Talos's controllers."""
 
     def __init__(self) -> None:
         self.lines: deque[str] = deque(maxlen=_LINES)

@@ -23,6 +23,8 @@ class StaticPods:
         self._replaced = asyncio.Condition()
         self.rendered: dict[str, Pod] = {}
         self.polled: dict[str, Pod] = {}
+        self.pull_errors: dict[str, str] = {}
+        """Why the kubelet cannot pull the image of a pod, by the pod's name."""
         self.issued_for = ["1"]
         """The version of the root secrets that the components' certificates were issued from."""
 

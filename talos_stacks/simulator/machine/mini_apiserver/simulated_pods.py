@@ -3,9 +3,10 @@
 import asyncio
 from typing import Protocol
 
+from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import durations, pulls
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.flags import flag_error
 from talos_stacks.simulator.machine.pods import Container, Pod
@@ -51,7 +52,23 @@ async def _supervise(session: BootContext, api: _ApiServer, name: str) -> None:
         api.containers.pop(name, None)
 
 
+async def _pull(session: BootContext, pod: Pod) -> None:
+    """Retry until the machine has the pod's image. Meanwhile, the pod has a status and no container."""
+    errors = session.static_pods.pull_errors
+    try:
+        while (NS_CRI, pod.image) not in session.machine.images:
+            try:
+                await pulls.pull_once(session, pod.image)
+                session.machine.images.add((NS_CRI, pod.image))
+            except pulls.PullError as error:
+                errors[pod.name] = str(error).replace("failed to pull image", "failed to pull and unpack image")
+                await session.clock.sleep(durations.PULL_BACKOFF, at_least=0.5)
+    finally:
+        errors.pop(pod.name, None)
+
+
 async def _start(session: BootContext, api: _ApiServer, pod: Pod) -> None:
+    await _pull(session, pod)
     container = api.containers[pod.name] = Container(pod)
     clock = session.clock
     if error := flag_error(pod.name, tag(pod.image), pod.flags):

@@ -193,6 +193,10 @@ def _static_pods(session: ResourceContext) -> Iterator[Item]:
 
 
 def _static_pod_statuses(session: ResourceContext) -> Iterator[Item]:
+    for name, error in session.static_pods.pull_errors.items():
+        waiting = {"name": name, "state": {"waiting": {"reason": "ErrImagePull", "message": error}}}
+        pending = {"phase": "Pending", "containerStatuses": [waiting]}
+        yield _struct(f"kube-system/{name}-{session.hostname}", "podStatus", pending)
     for container in session.containers if session.kubelet.running else ():
         status = container.pod_status
         # A kubelet that cannot replace the mirror pod reports that pod's start time.

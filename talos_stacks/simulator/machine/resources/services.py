@@ -3,6 +3,8 @@
 import json
 from collections.abc import Iterator
 
+from talos_stacks.clients.talos.gen.resources_pb2 import EtcdSpecSpec
+from talos_stacks.simulator.machine.pulls import etcd_image
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.services.registry import services
@@ -25,6 +27,11 @@ def _etcd_member(session: ResourceContext) -> Iterator[Item]:
         yield Item("local", wire.message((1, member)), json.dumps({"memberID": member}))
 
 
+def _etcd_spec(session: ResourceContext) -> Iterator[Item]:
+    if session.settings.is_control_plane:
+        yield Item.of("etcd", EtcdSpecSpec(image=etcd_image(session)))
+
+
 def _cmdline(session: ResourceContext) -> Iterator[Item]:
     line = " ".join(session.entry.cmdline)
     yield Item("cmdline", wire.message((1, line)), json.dumps({"cmdline": line}))
@@ -42,6 +49,7 @@ _SERVICE_COLUMNS = (("Running", "{.running}"), ("Healthy", "{.healthy}"), ("Heal
 SERVICES: tuple[ResourceType, ...] = (
     ResourceType("Services.v1alpha1.talos.dev", "runtime", ("svc",), _services, columns=_SERVICE_COLUMNS),
     ResourceType("EtcdMembers.etcd.talos.dev", "etcd", (), _etcd_member, columns=(("Member ID", "{.memberID}"),)),
+    ResourceType("EtcdSpecs.etcd.talos.dev", "etcd", (), _etcd_spec),
     ResourceType("KernelCmdlines.runtime.talos.dev", "runtime", ("cmdline",), _cmdline),
     ResourceType("AddressSpecs.net.talos.dev", "network-config", (), _vips),
 )

@@ -6,6 +6,7 @@ import time
 from collections.abc import Sequence
 
 from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.machine import pulls
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, EtcdClient, EtcdError, EtcdUnreachableError
 from talos_stacks.simulator.machine.flags import extra_flags
@@ -48,7 +49,8 @@ class Etcd:
         self.process = EtcdProcess(self._simulation.etcd, session.machine.directory)
         self.state, self.message, self.healthy = "Waiting", 'Waiting for service "cri" to be "up"', False
         self._bootstrap = asyncio.Event()
-        self.bootstrap_failed = False
+        self.bootstrap_failed = self.has_run = False
+        self._pulling: asyncio.Task[None] | None = None
         self._recover = self._skip_hash_check = self._left = False
         self._leaving = asyncio.Lock()
         self._http: Client | None = None
@@ -82,8 +84,8 @@ class Etcd:
 
     @property
     def bootstrapping(self) -> bool:
-        """Whether a bootstrap was requested during this boot."""
-        return self._bootstrap.is_set()
+        """Whether a bootstrap is creating etcd's data. During the pull, the request is only in memory."""
+        return self._bootstrap.is_set() and self._pulling is None
 
     def bootstrap(self, *, recover: bool = False, skip_hash_check: bool = False) -> None:
         """Start a new cluster, from the uploaded snapshot if ``recover`` is set. There must be no etcd data.
@@ -92,22 +94,24 @@ class Etcd:
         """
         self._recover, self._skip_hash_check = recover, skip_hash_check
         if self.state == "Failed":  # BootstrapEtcd replaces the service before the call returns
-            self.state, self.message = "Preparing", "Running pre state"
+            self.state, self.message = pulls.PREPARING
         self._bootstrap.set()
+        if self._pulling:
+            self._pulling.cancel()
 
     async def run(self) -> None:
         """Start the member, and restart it whenever it exits, until canceled."""
         while not is_synchronized(self._session):
             self.message = "Waiting for time sync"
             await self._session.clock.sleep(_JOIN_INTERVAL, at_least=_POLL)
-        self.state, self.message = "Preparing", "Running pre state"
+        await self._pull()
         pair = self.process.write_certificates(self._session.settings.etcd_ca, self._session.hostname, self._address)
         self._http = Client(client_context(self._session.settings.etcd_ca.crt, pair))
         quota = {name: value for name, value in extra_flags(self._session.settings.component("etcd")) if name == _QUOTA}
         initial = {} if self.process.has_data else await self._join_or_bootstrap()
         while True:
             await self.process.start(self._session.hostname, self._address, initial | quota)
-            self.state, self.message = "Running", _STARTED
+            self.state, self.message, self.has_run = "Running", _STARTED, True
             stall = self.process.stall(lambda: self._machine.fault_value("etcd-slow", "stalls"))
             watch = asyncio.gather(*map(self._session.spawn, (self._watch_health(), self._promote(), stall)))
             try:
@@ -144,6 +148,24 @@ class Etcd:
         self._machine.member = 0
         if self._session.kubeapi:
             self._session.kubeapi.close()  # the API server uses only the local member
+
+    async def _pull(self) -> None:
+        """Pull the image. A bootstrap replaces the service, and so starts the pull again, even after it has failed."""
+        session = self._session
+
+        async def pull() -> None:
+            try:
+                await pulls.pull_for_service(session, "etcd", image)
+            except pulls.PullError as error:
+                self._fail(JournalEvent.ETCD_FAILED, f'failed to pull image "{image}": {error}')
+                await asyncio.Event().wait()
+
+        while self._pulling is None or self._pulling.cancelled():
+            self.state, self.message = pulls.PREPARING
+            image = pulls.etcd_image(session)
+            self._pulling = session.start_service(pull())
+            await asyncio.wait([self._pulling])
+        self._pulling = None
 
     async def _remove_self(self) -> None:
         for attempts_left in reversed(range(_LEAVE_ATTEMPTS)):

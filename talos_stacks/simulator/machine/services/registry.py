@@ -20,6 +20,7 @@ class KubeletServiceView(Protocol):
 
     started: float
     error: str
+    waiting: tuple[str, str]
 
 
 class ServiceContext(BootContext, Protocol):
@@ -112,4 +113,5 @@ def _kubelet(session: ServiceContext) -> Service:
     if session.kubelet_service.error:
         crashed = 'Error running Containerd(kubelet), going to restart forever: task "kubelet" failed: exit code 1'
         return Service("kubelet", "Waiting", False, crashed, started)
-    return Service("kubelet", "Preparing", None, "Running pre state", started)
+    state, message = session.kubelet_service.waiting
+    return Service("kubelet", state, None, message, started)

@@ -235,6 +235,11 @@ class ProxmoxNode(Node):
         return True
 
     @property
+    def vm_title(self) -> str:
+        """The VM by its ID."""
+        return f"VM {self.vm_id}"
+
+    @property
     def is_imported(self) -> bool:
         """Whether the node has `adopt`."""
         return self.adopt
