@@ -32,7 +32,7 @@ config:
       zone: fr-par-1
       foundation: staging-foundation # Pulumi.staging-foundation.yaml provides the private network and gateway
       gateway: { address: 203.0.113.10 }
-      talosApi: { open: during-up } # the gateway forwards ports to the nodes only during a command; kubectl needs true or a VPN
+      talosApi: { open: during-up } # the gateway forwards ports to the nodes only during a command; for kubectl, add kubernetesApi: { open: true }
       loadBalancer: LB-S
     firewall: # also protects a new node until it has its config
       talosApi: [198.51.100.7/32] # the public addresses that you and your CI connect from

@@ -29,6 +29,7 @@ from . import (
     rotation,
     scheduling,
     secrets_encryption,
+    secure_boot,
     talos_upgrade,
     token_issuer,
     two_members,
@@ -147,6 +148,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(two_members.check_moves),
     ChangeRule(untested_versions.check_backup),
     ChangeRule(pinned_images.check_secure_boot_kept),
+    ChangeRule(secure_boot.check_first_use, before_bootstrap=True),
     ChangeRule(etcd_upgrade.check_version_steps),
     ChangeRule(etcd_upgrade.check_applied_arguments),
 )

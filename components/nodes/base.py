@@ -20,6 +20,8 @@ from talos_stacks.topology import Topology
 from .imports import ResourceImporter
 from .machine_reports import MachineReports
 
+_IMAGE_SECONDS = 3600
+
 
 class ReplacementRejected(pulumi.RunError):
     """A machine was not registered, so that it stays. No step has failed, so Pulumi would still start other steps."""
@@ -91,7 +93,7 @@ class PlatformArgs:
         topology = self.topology
         return disk_image(
             topology.image_factory,
-            topology.platform.talos_platform,
+            topology.talos_platform_of(node),
             self.schematics[node.name],
             topology.talos_of(node),
             image_format=image_format,
@@ -166,6 +168,17 @@ class ResizableDisk:
     """The ID of the Talos volume on a data disk, such as ``u-local``. Empty for the system disk."""
     unit: int = 2**30
     """The bytes in one unit of size."""
+
+
+def image_seconds(topology: Topology) -> int:
+    """Return the time limit for importing a boot image. The providers' own limits are as short as five minutes."""
+    return max(_IMAGE_SECONDS, topology.rollout.timeout)
+
+
+def image_timeouts(topology: Topology) -> pulumi.CustomTimeouts:
+    """Return the timeouts of a boot image. Its deletion first waits for an import that is still running."""
+    seconds = f"{image_seconds(topology)}s"
+    return pulumi.CustomTimeouts(create=seconds, delete=seconds)
 
 
 def machine_timeouts(topology: Topology) -> pulumi.CustomTimeouts:
@@ -263,6 +276,11 @@ class PlatformModule(ABC):
     def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> Iterable[str]:
         """Return the names of the nodes whose machines the stack file asks to replace."""
         return ()
+
+    @staticmethod
+    async def read_boot_images(topology: Topology, config: pulumi.Config, names: Collection[str]) -> dict[str, str]:
+        """Return the name of the image that each of these imported nodes was created from, if that matters."""
+        return {}
 
     @staticmethod
     def rewires(update: pulumi.ResourceHookArgs, /) -> bool:

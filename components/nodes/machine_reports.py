@@ -74,8 +74,8 @@ class MachineReports:
                 errors.append(self.unanswered(node, report))
             elif server_id.lower() in (report.instance_id, report.uuid):
                 continue
-            elif self.topology.platform.talos_platform == "nocloud":
-                # Scaleway's other boot image never learns the ID. Rejecting it would leave a lost state unrecoverable.
+            elif self.topology.talos_platform_of(node) == "nocloud":
+                # Scaleway's nocloud image may not learn the ID. Rejecting it would leave a lost state unrecoverable.
                 pulumi.log.warn(f"could not check whether {name} runs on {server_id}: the nocloud image does not say")
             elif report.instance_id:
                 message = f"is not the server of {name}, because Talos at {node.address} runs on {report.instance_id}"

@@ -22,6 +22,7 @@ from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, reveal, tokens, urn_name
 from talos_stacks.pulumi_state.begun_update import BegunUpdate
+from talos_stacks.pulumi_state.boot_images import boot_images
 from talos_stacks.pulumi_state.zones import machine_zones
 from talos_stacks.topology import Topology
 
@@ -160,6 +161,8 @@ class DeployedState(DeployedCluster):
     """For each node that has a VM, the provider's error if the creation of that VM failed."""
     machine_zones: Mapping[str, str] = field(default_factory=dict)
     """The zone of each node's machine, on a platform that creates machines in their node's zone."""
+    boot_images: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """The name of the image that each node's machine was created from, where new machines may get another kind."""
     begun: BegunUpdate = field(default_factory=BegunUpdate, repr=False)
     """What the last update set out to do, if it did not finish."""
     ahead: Ahead = field(default_factory=Ahead)
@@ -206,6 +209,7 @@ class DeployedState(DeployedCluster):
             member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
             creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},
             machine_zones=machine_zones(cluster),
+            boot_images=boot_images(cluster),
             begun=BegunUpdate.of(cluster),
             started_rotations=_rotation_counts({**rotated.outputs, **rotated.inputs} if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),

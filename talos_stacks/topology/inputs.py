@@ -591,6 +591,15 @@ class KubeletArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class KubernetesApiArgs:
+    """The gateway port forward to the cluster's endpoint, for kubectl outside the private network."""
+
+    open: bool | None = None
+    """Whether this port forward stays open when `talosApi.open: during-up` closes the others. The load balancer then
+    admits only the cluster's own networks and `firewall.kubernetesApi`."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class LinkArgs:
     """The primary network link of a node, which holds its address."""
 
@@ -1134,6 +1143,8 @@ class ScalewaySettingsArgs:
     """The public gateway of the private network."""
     talos_api: TalosApiArgs | None = field(default=None, metadata={"key": "talosApi"})
     """Gateway port forwards for reaching the nodes from outside the private network. They are closed by default."""
+    kubernetes_api: KubernetesApiArgs | None = field(default=None, metadata={"key": "kubernetesApi"})
+    """The gateway port forward for kubectl. By default, it opens and closes with those of `talosApi`."""
     load_balancer: str | None = field(default=None, metadata={"key": "loadBalancer"})
     """The type of private load balancer to create for the Kubernetes API, at the address in
     `apiServer.loadBalancers`. If omitted, none is created."""
@@ -1143,8 +1154,9 @@ class ScalewaySettingsArgs:
     root_volume: RootVolumeArgs | None = field(default=None, metadata={"key": "rootVolume"})
     """The default boot volume for Instances, which is 20 GB of block storage. A node can override it."""
     boot_image: Literal["scaleway", "nocloud"] | None = field(default=None, metadata={"key": "bootImage"})
-    """The Talos platform of the boot images and installers. scaleway needs Scaleway's metadata service to boot, and
-    nocloud does not. A configured node changes at its next Talos upgrade."""
+    """The Talos platform of the boot images and installers. scaleway needs the metadata service, which requires a
+    public address. Without this key, an existing Instance keeps its platform. With it, each changes at its next
+    Talos upgrade."""
     image_bucket: str | None = field(default=None, metadata={"key": "imageBucket"})
     """The name of the bucket to create for importing boot images. Defaults to <cluster>-images-<start of the project
     ID>, because bucket names are global."""
@@ -1226,7 +1238,7 @@ class SubnetArgs:
 
 @dataclass(frozen=True, kw_only=True)
 class TalosApiArgs:
-    """Gateway port forwards for reaching the nodes from outside. Only `firewall` limits who can use them."""
+    """Gateway port forwards for reaching the nodes from outside. `firewall` limits who can use them."""
 
     open: Literal[False, True, "during-up"] | None = None
     """When the port forwards are open: always (true), only during a command (during-up), or never (false). With

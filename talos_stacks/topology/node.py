@@ -172,8 +172,18 @@ class Platform(Model):
 
     @property
     def talos_platform(self) -> str:
-        """Talos's name for the platform of this stack's boot images and installers."""
+        """Talos's name for the platform of a new machine's boot image and installer."""
         return self.image_platform
+
+    @property
+    def kept_talos_platforms(self) -> tuple[str, ...]:
+        """The Talos platforms that an existing machine keeps, whatever a new one gets."""
+        return ()
+
+    @property
+    def keeps_kubernetes_api_open(self) -> bool:
+        """Whether the port forward to the cluster's endpoint stays open when the others close."""
+        return False
 
     @property
     def zones(self) -> tuple[str, ...]:

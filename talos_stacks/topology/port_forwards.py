@@ -38,6 +38,11 @@ def gateway_ports(topology: Topology, left: Iterable[IPv4Address | IPv6Address] 
     return tuple(GatewayPort(first + _offset(topology, address), address, port) for first, address, port in targets)
 
 
+def endpoint_port(topology: Topology) -> GatewayPort:
+    """Return the port forward that a kubeconfig uses: to the load balancer or the VIP, or else to a control plane."""
+    return next(forward for forward in gateway_ports(topology) if forward.port != TALOS_API_PORT)
+
+
 def node_ports(topology: Topology, addresses: Iterable[IPv4Address]) -> Iterator[GatewayPort]:
     """Yield the port forwards that nodes of any role can have at these addresses."""
     for address in addresses:
@@ -59,8 +64,7 @@ def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Add
     if not topology.platform.port_forward_mode:
         return {}
     gateway, forwards = topology.platform.gateway_addresses[0], gateway_ports(topology, left)
-    api_forward = next(forward for forward in forwards if forward.port != TALOS_API_PORT)
-    endpoint = f"{gateway}:{api_forward.public_port}"
+    endpoint = f"{gateway}:{endpoint_port(topology).public_port}"
     if public := topology.platform.endpoint_forward:
         endpoint = f"{public}:{topology.endpoint.port}"
     return {
@@ -71,7 +75,9 @@ def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Add
 
 def permanent_forward(topology: Topology, host: str, port: int) -> str | None:
     """Return the ``host:port`` that forwards to an address, but only if it is also open between updates."""
-    if topology.platform.port_forward_mode == "during-up":
+    is_endpoint = (host, port) == (topology.endpoint.host, topology.endpoint.port)
+    is_kept = is_endpoint and topology.platform.keeps_kubernetes_api_open
+    if topology.platform.port_forward_mode == "during-up" and not is_kept:
         return None
     return forwarded_addresses(topology).get(f"{host}:{port}")
 

@@ -139,6 +139,7 @@ class Topology(Model):
     _node_paths: tuple[Path, ...] = PrivateAttr(default=())
     _written: tuple[Node, ...] = PrivateAttr(default=())
     _machine_zones: tuple[tuple[str, str], ...] = PrivateAttr(default=())
+    _talos_platforms: tuple[tuple[str, str], ...] = PrivateAttr(default=())
     _stack: str = PrivateAttr(default="")
 
     @property
@@ -235,6 +236,21 @@ class Topology(Model):
     def machine_zone_of(self, node: Node) -> str:
         """Return the zone that a node's machine is in, or an empty string in a stack without zones."""
         return dict(self._machine_zones).get(node.name) or node.zone or ""
+
+    def with_talos_platforms(self, platforms: dict[str, str]) -> Topology:
+        """Return a copy that knows, by node name, the Talos platform of each machine."""
+        copy = self.model_copy()
+        copy._talos_platforms = tuple(platforms.items())
+        return copy
+
+    def talos_platform_of(self, node: Node) -> str:
+        """Return Talos's name for the platform of a node's boot image and installer."""
+        settings = self.platform
+        if known := dict(self._talos_platforms).get(node.name):
+            return known
+        # Other tools use the image that is named after the platform.
+        is_kept = node.is_imported and settings.image_platform in settings.kept_talos_platforms
+        return settings.image_platform if is_kept else settings.talos_platform
 
     def place_of(self, node: Node) -> Path:
         """Return a node's path in the stack file. All nodes of a range share one path."""

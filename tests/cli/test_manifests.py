@@ -251,7 +251,6 @@ def test_staging_storage_driver_tolerates_system_nodes() -> None:
     content = staging_with_charts()
     values = content["config"]["talos-stacks:cluster"]["manifests"]["charts"]["scaleway-csi"]["values"]
     assert {"key": "CriticalAddonsOnly", "operator": "Exists"} in values["controller"]["tolerations"]
-    assert values["node"]["tolerations"] == [{"operator": "Exists"}]
 
 
 def test_staging_embeds_cni_cloud_controller_storage_and_runtimes(run: Run, checkout: Path, charts: Charts) -> None:
@@ -272,6 +271,10 @@ def test_staging_embeds_cni_cloud_controller_storage_and_runtimes(run: Run, chec
     objects = {(item["kind"], item["metadata"]["name"]): item for text in texts for item in yaml.safe_load_all(text)}
     assert {("RuntimeClass", "gvisor"), ("RuntimeClass", "kata")} < objects.keys()
     assert ("Deployment", "scaleway-cloud-controller-manager") in objects
+    assert objects["DaemonSet", "scaleway-csi-plugin"]["spec"]["template"]["spec"]["tolerations"] == [
+        {"operator": "Exists"}
+    ]
+    assert cluster["manifests"]["charts"]["scaleway-csi"]["values"]["node"] == {"enabled": False}
     port, secret = (objects["ConfigMap", name]["data"]["greeting"] for name in ("cilium", "scaleway-csi"))
     assert int(port) == by_kind["KubePrismConfig"]["port"]
     assert f"kube-system/{secret}" in secret_objects(plan.secret_manifests, {})

@@ -192,7 +192,7 @@ platforms:
         placementGroups: {controlplane: optional, worker: enforced}
         rootVolume: {size: 30, type: sbs_volume}
         imageBucket: demo-talos
-        bootImage: nocloud
+        bootImage: scaleway
       vpc: 6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01
       gateway: {address: 203.0.113.10, ip: 9d3e5a72-1c48-4b6f-b0d9-e27a6c8f4513, type: VPC-GW-M}
     network: *one
@@ -371,6 +371,7 @@ elsewhere:
   platform.network.ipv6Subnet: the other machines are IPv4-only; see test_openstack.py
   platform.foundation: uses another stack's network; see test_foundation.py
   platform.gateway.id: as above
+  platform.kubernetesApi.open: needs the gateway's ports; see test_scaleway_ports.py
   platform.talosApi.open: a gateway has too few ports for this large network; see test_foundation.py
   rollout.after.*.stack: orders whole stacks; see tests/cli/many_stacks
   rollout.after.*.soak: as above

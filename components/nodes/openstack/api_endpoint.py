@@ -73,10 +73,16 @@ def _load_balancer(
         timeout_member_data=_IDLE_TIMEOUT_MS,
         opts=opts,
     )
+    method = balancer.loadbalancer_provider.apply(_balancing_method)
     pool = loadbalancer.Pool(
-        "api", name=name, region=region, listener_id=listener.id, protocol="TCP", lb_method="ROUND_ROBIN", opts=opts
+        "api", name=name, region=region, listener_id=listener.id, protocol="TCP", lb_method=method, opts=opts
     )
     loadbalancer.Monitor(
         "api", name=name, region=region, pool_id=pool.id, type="TCP", delay=5, timeout=5, max_retries=3, opts=opts
     )
     return balancer.vip_port_id, pool.id
+
+
+def _balancing_method(provider: str | None) -> str:
+    """Return a method that the cloud's Octavia provider has. OVN can only hash, and the others lack its method."""
+    return "SOURCE_IP_PORT" if provider == "ovn" else "ROUND_ROBIN"

@@ -9,11 +9,12 @@ from talos_stacks.machineconfig import DiskImage
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
-from ..base import PlatformArgs
+from ..base import PlatformArgs, image_timeouts
 from . import guest_agent
 from .api_endpoint import create_api_endpoint
 from .changes import describe_unapplied
 from .deployed import DeployedResources
+from .downloads import download_folder
 from .fault import fault_hook
 from .gateway import check_previous_gateway, gateway_outputs
 from .network import get_or_create_network
@@ -50,6 +51,7 @@ class Platform(pulumi.ComponentResource):
         self.server_groups = _server_groups(topology, child)
         self.api_endpoint = create_api_endpoint(topology, self.network, child)
         self.fault_hook = fault_hook(topology, args.config, self.deployed.whole_state)
+        self._downloads = download_folder()
         self._images: dict[str, images.Image] = {}
         for node in topology.nodes:
             self.image(node)
@@ -84,11 +86,16 @@ class Platform(pulumi.ComponentResource):
                 disk_format=boot.content_type,
                 # The Image Factory serves an image only after its schematic is registered.
                 image_source_url=registered.apply(lambda _: boot.url),
+                image_cache_path=self._downloads,
                 properties=_image_properties(topology, node),
                 opts=pulumi.ResourceOptions.merge(
                     self._child,
-                    # The cache path is in the user's home folder, and clouds add properties of their own.
-                    pulumi.ResourceOptions(retain_on_delete=True, ignore_changes=["imageCachePath", "properties"]),
+                    pulumi.ResourceOptions(
+                        retain_on_delete=True,
+                        # Each update has another cache path, and clouds add properties of their own.
+                        ignore_changes=["imageCachePath", "properties"],
+                        custom_timeouts=image_timeouts(topology),
+                    ),
                 ),
             )
         return self._images[boot.file_name]

@@ -11,12 +11,10 @@ from talos_stacks.machineconfig import DiskImage
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Node
 
-from ..base import PlatformArgs
+from ..base import PlatformArgs, image_seconds
 from .provider import settings_of
 from .queries import Queries
 
-_DEFAULT_DOWNLOAD_SECONDS = 600
-"""The provider's default."""
 _IGNORED = ("overwrite", "uploadTimeout")
 """Inputs whose change must not update a file that is already downloaded."""
 
@@ -69,7 +67,6 @@ class Images:
             file_name = self._file_name(name, location, host, boot)
             if self._ids.get(name, "").endswith(f"/{file_name}"):
                 self._unchanged[name] = self._ids[name]
-            timeout = self._args.topology.rollout.timeout
             self.files[name] = download.File(
                 name,
                 node_name=host,
@@ -82,7 +79,7 @@ class Images:
                 overwrite=False,
                 # A file with this stack's name is what an interrupted download left.
                 overwrite_unmanaged=file_name != boot.file_name or None,
-                upload_timeout=timeout if timeout > _DEFAULT_DOWNLOAD_SECONDS else None,
+                upload_timeout=image_seconds(self._args.topology),
                 opts=pulumi.ResourceOptions.merge(
                     self._opts, pulumi.ResourceOptions(ignore_changes=[*_IGNORED], hooks=self._hooks)
                 ),

@@ -12,6 +12,7 @@ from .platform import Platform
 from .provider import environment, lifecycle_secrets
 from .sizes import disks
 from .user_data import changes_only_user_data
+from .zones import read_boot_images
 
 
 class Scaleway(PlatformModule):
@@ -32,6 +33,7 @@ class Scaleway(PlatformModule):
     lifecycle_secrets = staticmethod(lifecycle_secrets)
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
+    read_boot_images = staticmethod(read_boot_images)
     kubernetes_secrets = staticmethod(Platform.kubernetes_secrets)
     is_unnoticed = staticmethod(changes_only_user_data)
     identify = staticmethod(identify)

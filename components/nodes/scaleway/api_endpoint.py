@@ -55,8 +55,24 @@ def create_load_balancer(
         backend_id=_backend(topology, balancer, opts).id,
         inbound_port=topology.endpoint.port or KUBERNETES_API_PORT,
         timeout_client=_IDLE_TIMEOUT,
+        acls=_access_rules(topology),
         opts=pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=[checked])),
     )
+
+
+def _access_rules(topology: Topology) -> list[loadbalancers.FrontendAclArgs] | None:
+    """Reject the clients that the firewall does not list. The nodes cannot, as they see only the load balancer."""
+    if not (topology.platform.keeps_kubernetes_api_open and topology.firewall):
+        return None
+    clients = (*topology.network.nodes, *topology.network.pod_subnets, *topology.firewall.kubernetes_api)
+    # Scaleway reports a single address without its prefix length.
+    subnets = [str(client).removesuffix("/32") for client in clients if client.version == 4]
+    rule = loadbalancers.FrontendAclArgs(
+        name="firewall",
+        action=loadbalancers.FrontendAclActionArgs(type="deny"),
+        match=loadbalancers.FrontendAclMatchArgs(ip_subnets=list(dict.fromkeys(subnets)), invert=True),
+    )
+    return [rule]
 
 
 def _check_private(

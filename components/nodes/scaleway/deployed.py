@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.boot_images import boot_images
 from talos_stacks.pulumi_state.volumes import current_volumes
 from talos_stacks.pulumi_state.zones import machine_zones
 from talos_stacks.topology import Node, Topology
@@ -38,7 +39,7 @@ class Deployed:
         self.vpc = self._of_kind("Vpc").get("vpc")
         """The VPC, if the cluster created it."""
         self.has_frontend = bool(self._of_kind("Frontend"))
-        self._images = self._of_kind("Image")
+        self._boot_images = boot_images(self._state)
         self._per_zone = {**self._of_kind("Snapshot"), **self.placement_groups}
         shared = [outputs for name, outputs in self._per_zone.items() if ZONE_SEPARATOR not in name]
         shared += [*self._of_kind("LoadBalancer").values(), *self._of_kind("PublicGateway").values()]
@@ -58,10 +59,9 @@ class Deployed:
         return name
 
     def boots_another_platform(self, topology: Topology, node: str) -> bool:
-        """Return whether an Instance was created from an image of the stack that ``platform.bootImage`` has left."""
-        image_id = self.servers.get(node, {}).get("image")
-        names = [name for name, image in self._images.items() if image["id"] == image_id]
-        return any(f"-{topology.platform.talos_platform}-" not in name for name in names)
+        """Return whether an Instance was created from an image of the stack for another platform than a new one."""
+        image = self._boot_images.get(node)
+        return bool(image and f"-{topology.platform.talos_platform}-" not in image)
 
     def root_volume(self, node: str) -> Mapping[str, Any]:
         """Return the root volume of a node's Instance; empty for a new node."""

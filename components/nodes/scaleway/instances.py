@@ -87,7 +87,7 @@ class Instances:
         """Return the nodes whose Instance had no image when it was imported: it was deleted, or there never was one."""
         names = {name for name, server in self._deployed.servers.items() if not server.get("image")}
         for name in self._ids.keys() - self._deployed.servers.keys():
-            if (server := await self._get(name)) and not server.has_image:
+            if (server := await self._get(name)) and server.image is None:
                 names.add(name)
         return names
 

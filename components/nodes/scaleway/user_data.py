@@ -66,7 +66,7 @@ def _text(topology: Topology, node: ScalewayNode, *, replaces_own: bool) -> str 
     text = _MARK + maintenance_config(topology, node)
     if topology.firewall:
         return text
-    if topology.platform.talos_platform == "nocloud":
+    if topology.talos_platform_of(node) == "nocloud":
         # This image takes an empty file for an invalid config, and then never reaches maintenance mode.
         return _IGNORED_ON_NOCLOUD + text
     # The provider keeps user data that the program no longer sets, so an earlier rule must be overwritten.

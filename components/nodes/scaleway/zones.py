@@ -1,12 +1,12 @@
-"""Find the zone of each Instance that this update imports, and report Instances outside their node's zone."""
+"""Find the Instances that this update imports in their zones, and report Instances outside their node's zone."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 import pulumi
 
 from talos_stacks.clients.scaleway import Client
-from talos_stacks.clients.scaleway.instances import get_server
+from talos_stacks.clients.scaleway.instances import ScalewayInstance, get_server
 from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.deployed.zones import keeps_label
 from talos_stacks.findings import Finding
@@ -15,28 +15,41 @@ from talos_stacks.topology import Topology
 
 from .deployed import Deployed
 from .instances import query
-from .provider import instance_of, settings_of
+from .provider import SECRET_KEY, instance_of, settings_of
 
 _MANUAL = "docs/reference/scaleway.md#move-a-node-to-another-zone"
 
 
 async def locate_adopted(topology: Topology, deployed: Deployed, key: pulumi.Output[str]) -> dict[str, str]:
     """Return the zone of each Instance to import that Scaleway reports, by node name. Its ID does not tell the zone."""
+    names = [node.name for node in topology.nodes if node.name not in deployed.servers]
+    return {name: zone for name, (zone, _) in (await _find_adopted(topology, names, key, "zone")).items()}
+
+
+async def read_boot_images(topology: Topology, config: pulumi.Config, names: Collection[str]) -> dict[str, str]:
+    """Return the name of the image that Scaleway reports for each of these imported Instances, by node name."""
+    found = await _find_adopted(topology, names, config.require_secret(SECRET_KEY), "boot image")
+    return {name: server.image for name, (_, server) in found.items() if server.image}
+
+
+async def _find_adopted(
+    topology: Topology, names: Collection[str], key: pulumi.Output[str], subject: str
+) -> dict[str, tuple[str, ScalewayInstance]]:
     settings = settings_of(topology)
     found = {}
     for node in map(instance_of, topology.nodes):
-        if node.adopt is None or node.name in deployed.servers:
+        if node.adopt is None or node.name not in names:
             continue
         candidates = list(dict.fromkeys((settings.zone_of(node), *settings.zones)))
-        if zone := await query(key, f"zone of {node.name}", partial(_find_zone, node.adopt.id, candidates)):
-            found[node.name] = zone
+        if result := await query(key, f"{subject} of {node.name}", partial(_find_server, node.adopt.id, candidates)):
+            found[node.name] = result
     return found
 
 
-async def _find_zone(server_id: str, zones: Sequence[str], client: Client) -> str | None:
+async def _find_server(server_id: str, zones: Sequence[str], client: Client) -> tuple[str, ScalewayInstance] | None:
     for zone in zones:
-        if await get_server(client, zone, server_id):
-            return zone
+        if server := await get_server(client, zone, server_id):
+            return zone, server
     return None
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.deployed.talos_platforms import on_machine_platforms
 from talos_stacks.deployed.zones import in_machine_zones
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError
@@ -82,7 +83,7 @@ class PreparedStack:
         if errors := tuple(_secret_errors(self.plan, state)):
             raise _stack_error(self.file, errors)
         known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
-        plan = in_machine_zones(self.plan, state)
+        plan = on_machine_platforms(in_machine_zones(self.plan, state), state)
         return replace(self, plan=plan, bundle=state.bundle, values=state.config, secret_values=known)
 
     def patches(self, node: Node) -> tuple[Patch, ...]:

@@ -36,8 +36,8 @@ class ScalewayInstance:
     private_nics: Mapping[str, str]
     """The ID of each NIC's private network, by the NIC's ID."""
     public_addresses: tuple[str, ...]
-    has_image: bool
-    """Whether the image that it was created from still exists."""
+    image: str | None
+    """The name of the image that it was created from, or None if that no longer exists."""
     is_protected: bool
     """Whether Scaleway rejects stopping and deleting it."""
     state: str
@@ -77,7 +77,7 @@ def _parse_server(server: dict[str, Any]) -> ScalewayInstance:
         server["name"],
         tuple(server["tags"]),
         frozenset(volume["id"] for slot, volume in server["volumes"].items() if slot != _ROOT_SLOT),
-        has_image=bool(server["image"]),
+        image=server["image"]["name"] if server["image"] else None,
         is_protected=server["protected"],
         state=server["state"],
         private_nics={nic["id"]: nic["private_network_id"] for nic in server["private_nics"]},

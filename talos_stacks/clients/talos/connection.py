@@ -28,7 +28,8 @@ grpclib rounds a deadline above 10 s down to whole seconds. Talos resets the str
 _PORT_CLOSED = (
     "check that the gateway port forward is open: see platform.talosApi in the stack file, and that"
     " firewall.talosApi, if set, has this computer's public address. On Scaleway, a node without a config keeps the"
-    " addresses that it booted with: see docs/how-to/scaleway.md#a-new-node-does-not-answer"
+    " addresses that it booted with, and does not boot with `platform.bootImage: scaleway`: see"
+    " docs/how-to/scaleway.md#a-new-node-does-not-answer"
 )
 _OFF = "check that the machine is powered on and has this address, and that no firewall blocks the port"
 _HANGS = "the machine accepts connections but does not respond: check its console, and reboot it if it hangs"

@@ -125,7 +125,7 @@ UNCHECKED = (
         " platform.{externalNetwork,floatingAddress,foundation,gateway.*,host,imageBucket,imageDatastore,imageFormat}"
         " platform.{insecure,kind,loadBalancer,loadBalancerPool,network.*,pciMappings,placementGroups.*,pool}"
         " platform.{bootImage,privateNetwork,project,region,rootVolume.*,routesPods,securityGroups,serverGroups.*}"
-        " platform.{scsiController,sharedDatastores,talosApi.*,user.*,vipPort,vlan,vpc,zone}",
+        " platform.{kubernetesApi.*,scsiController,sharedDatastores,talosApi.*,user.*,vipPort,vlan,vpc,zone}",
         "They configure the platform, and a refresh verifies them.",
     ),
     Effect("BMC", "nodes.bmc.*", "They apply only when a server is booted or removed. `doctor` checks the BMC."),

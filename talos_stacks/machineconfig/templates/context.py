@@ -37,7 +37,7 @@ class NodeFacts:
     def installer(self) -> str:
         """The installer image for the node's schematic and Talos version."""
         topology, image = self.topology, self.topology.image_of(self.node)
-        platform = topology.platform.talos_platform
+        platform = topology.talos_platform_of(self.node)
         return installer_of(image, topology.image_factory, platform, topology.talos_of(self.node))
 
     @property

@@ -4,7 +4,8 @@ The port forwards are not Pulumi resources, because a failed or interrupted upda
 ``port_keeper`` opens them. It keeps adding missing ones, since the first update creates the gateway itself. Several
 keepers can run at once, on any machines, and ``port_leases`` tells which of them closes the ports. See ADR 47.
 
-With ``open: true``, this applies to the forwards to nodes in maintenance mode, and the others stay open.
+With ``open: true``, this applies to the forwards to nodes in maintenance mode, and the others stay open. With
+``platform.kubernetesApi.open``, the forward to the cluster's endpoint is opened like the others, and is not closed.
 """
 
 import asyncio
@@ -27,10 +28,11 @@ from talos_stacks.pulumi_cli.ports.scaleway_gateway import ScalewayGateway
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_folder
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import needs_nodes_for_preview
+from talos_stacks.pulumi_state.open_port import open_kubernetes_port
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.platform_trust import with_deployed_api
-from talos_stacks.topology.port_forwards import gateway_ports, node_ports
+from talos_stacks.topology.port_forwards import endpoint_port, gateway_ports, node_ports
 from talos_stacks.topology.stackfile.layers import Layer
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
@@ -76,6 +78,8 @@ class PortForwards:
         self._asks_once = purpose is Purpose.PREVIEW or (purpose is Purpose.UPDATE and needs_nodes_for_preview(state))
         self._deployed = deployed
         self._ports = as_forwards(gateway_ports(topology, map(IPv4Address, deployed)))
+        self._lasting_port = _lasting_port(topology, state, purpose)
+        self._former_port = open_kubernetes_port(state)
         unneeded = _unneeded_addresses(topology, state, purpose)
         self._needed = {port for port in self._ports if port.address not in unneeded}
         nodes = (*topology.controlplanes, *topology.workers, *topology.retiring)
@@ -178,7 +182,9 @@ class PortForwards:
             return False
         forwards = await self.gateway.forwards()
         kinds = {lease.kind for lease in self._leases.others_among(forwards)}
-        if kinds - {LeaseKind.PERMANENT} or self._needed.isdisjoint(forwards):
+        # The port for kubectl stays open without a lease, also after a first update that has recorded nothing.
+        talos = {port for port in self._needed if port.private == TALOS_API_PORT}
+        if kinds - {LeaseKind.PERMANENT} or talos.isdisjoint(forwards):
             return False
         if not self._needed.issubset(forwards):
             print_notice(f"warning: only some ports to the nodes are open; unless an update runs, {self._recover_hint}")
@@ -227,8 +233,12 @@ class PortForwards:
         ended = await self._leases.others() if is_destroyed else []
         running = [] if is_destroyed else await self._leases.running_holders()
         users = {lease.kind for lease in running} - {LeaseKind.CLOSING}
-        ports = await self._unused_ports(users)
+        ports = [port for port in await self._unused_ports(users) if port.public != self._lasting_port]
+        if ports and self._former_port not in (None, self._lasting_port):  # The endpoint may have had another address.
+            ports += [port for port in await self.gateway.forwards() if port.public == self._former_port]
         count = await self.gateway.close(ports) if ports else 0
+        if self._lasting_port and self._purpose is Purpose.UPDATE:  # After `open: true`, Pulumi has just deleted it.
+            await self.gateway.open([port for port in self._ports if port.public == self._lasting_port])
         await self._leases.remove(ended)
         await self._leases.release()
         if users:
@@ -248,12 +258,14 @@ class PortForwards:
         is_now_permanent = self._purpose is Purpose.COMMAND and LeaseKind.PERMANENT in self._leases.seen
         if is_now_permanent or LeaseKind.UPDATE in users or LeaseKind.PERMANENT in users:
             return ()
-        if self._mode is True or not (self._leases.seen or self._purpose is Purpose.COMMAND):
+        if self._mode is True or not (self._leases.seen or self._purpose is Purpose.COMMAND or self._former_port):
             return self._ports
-        try:  # An update may have added or removed nodes in the meantime.
-            deployed = _deployed_addresses(await asyncio.to_thread(_read_state, self._stack))
+        try:  # An update may have added or removed nodes in the meantime, and a destroy ends kubectl's port.
+            state = await asyncio.to_thread(_read_state, self._stack)
         except PortForwardError:  # An unreadable state must not keep the known ports open.
             return () if users else self._ports
+        deployed = _deployed_addresses(state)
+        self._lasting_port = _lasting_port(self._topology, state, self._purpose)
         if users:
             return [port for port in self._ports if port.address in self._addresses and port.address not in deployed]
         return self._ports | as_forwards(node_ports(self._topology, map(IPv4Address, deployed)))
@@ -292,7 +304,8 @@ async def open_since(topology: Topology, secrets: Mapping[str, str], state: Stat
     if is_in_use and topology.platform.port_forward_mode == "during-up":
         return {}
     exposed = [forward for forward in forwards if forward.address in addresses and kind.is_exposing(forward)]
-    return {forward.address: forwards[forward] for forward in exposed if not Lease.parse(forward)}
+    lasting = open_kubernetes_port(state)
+    return {port.address: forwards[port] for port in exposed if not Lease.parse(port) and port.public != lasting}
 
 
 def may_need_open_ports(raw_cluster: object) -> bool:
@@ -347,6 +360,15 @@ def _deployed_addresses(state: StateIndex) -> set[str]:
     """Return the node addresses in the state. A node that has left the stack file must be reached to be removed."""
     members = {resource.inputs["address"] for resource in state if resource.type == tokens.MEMBERSHIP}
     return members | configured_addresses(state)
+
+
+def _lasting_port(topology: Topology, state: StateIndex, purpose: Purpose) -> int | None:
+    """Return the public port that stays open for kubectl. Only an update follows a change of the stack file."""
+    if purpose is Purpose.DESTROY:
+        return None
+    if purpose in (Purpose.UPDATE, Purpose.REBUILD):
+        return endpoint_port(topology).public_port if topology.platform.keeps_kubernetes_api_open else None
+    return open_kubernetes_port(state)
 
 
 def _unneeded_addresses(topology: Topology, state: StateIndex, purpose: Purpose) -> set[str]:

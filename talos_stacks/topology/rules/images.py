@@ -61,10 +61,11 @@ def check_official_installer(topology: Topology) -> Iterator[Finding]:
 def check_kernel_arguments(topology: Topology) -> Iterator[Finding]:
     """Reject kernel arguments that override the image's platform, or the ethN interface naming of cloud images."""
     interface = topology.platform.default_interface
+    platforms = (topology.platform.talos_platform, *topology.platform.kept_talos_platforms)
     for name, image in topology.images.items():
         for index, argument in enumerate(image.extra_kernel_args):
             loc, key = ("images", name, "extraKernelArgs", index), argument.removeprefix("-").partition("=")[0]
-            if key == "talos.platform" and argument != f"{key}={topology.platform.talos_platform}":
+            if key == "talos.platform" and argument not in (f"{key}={platform}" for platform in platforms):
                 message = f"conflicts with the image's platform {topology.platform.talos_platform}"
                 yield Finding.at(loc, argument, message, "remove it")
             elif key == "net.ifnames" and interface and argument != "net.ifnames=0":

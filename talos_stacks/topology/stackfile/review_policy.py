@@ -69,7 +69,7 @@ _PLATFORM = _keys(
     reuse="host datastore",
     review="kind endpoint authUrl insecure region applicationCredential user project zone foundation imageDatastore"
     " pool network externalNetwork securityGroups loadBalancerPool vipPort floatingAddress vpc privateNetwork gateway"
-    " talosApi imageBucket bootImage",
+    " talosApi kubernetesApi imageBucket bootImage",
     link=_LINK,
     volumes={ANY_NAME: _keys("disk minSize filesystem roles")},
     serverGroups=_PLACEMENT,

@@ -44,6 +44,9 @@ class FakeMachines:
     async def set_user_data(self, uuid, text):
         self.hardware["user_data"] = text
 
+    async def set_connected(self, uuid, *, is_connected):
+        self.hardware["is_connected"] = is_connected
+
     async def is_on(self, uuid):
         return uuid not in self.off
 

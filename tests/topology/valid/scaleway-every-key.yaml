@@ -14,7 +14,8 @@ config:
       placementGroups: {controlplane: optional, worker: enforced}
       rootVolume: {size: 30, type: sbs_volume}
       imageBucket: demo-talos
-      bootImage: scaleway
+      bootImage: nocloud
+      kubernetesApi: { open: true }
     firewall: {talosApi: 198.51.100.7/32, kubernetesApi: 198.51.100.7/32}
     nodes:
     - {name: cp-01, role: controlplane, address: 172.16.20.11, type: PRO2-XXS}

@@ -64,7 +64,9 @@ def run(options: argparse.Namespace) -> int:
     print_result(f"{context} is now the current context in {path}.")
     print_result(f"Try it with `{shlex.join(['kubectl', *selection, 'get', 'nodes'])}`.")
     with suppress(CliError):  # An invalid stack file must not withhold the kubeconfig.
-        note_closed_ports(load_topology(stack))
+        topology = load_topology(stack)
+        if not topology.platform.keeps_kubernetes_api_open:
+            note_closed_ports(topology)
     return 0
 
 

@@ -227,8 +227,8 @@ _BY_PLATFORM = {
         Question("platform.gateway.ip", "the ID of that address"),
         Question(
             "platform.talosApi.open",
-            "when the gateway forwards ports from the Internet to the nodes: during-up, true (always, also for"
-            " kubectl) or false (you work inside the private network)",
+            "when the gateway forwards ports from the Internet to the nodes: during-up (kubectl's port stays open),"
+            " true (always, also for talosctl) or false (you work inside the private network)",
             _default_port_forwards,
             lambda text: _PORT_FORWARD_MODES.get(text, text),
             _validate_port_forwards,
@@ -401,6 +401,8 @@ def _add_derived_values(cluster: dict[str, Any]) -> None:
     if kind == "scaleway":  # DHCP provides the nameservers
         cluster["endpoint"] = f"https://{next(iter(cluster['apiServer']['loadBalancers']), '')}:6443"
         cluster["platform"]["loadBalancer"] = "LB-S"
+        if "firewall" in cluster and cluster["platform"]["talosApi"]["open"]:
+            cluster["platform"]["kubernetesApi"] = {"open": True}
     elif kind != "openstack":
         cluster["network"]["nameservers"] = [cluster["network"]["gateway"]]
     elif "gateway" in cluster["platform"]:

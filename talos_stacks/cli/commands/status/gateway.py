@@ -8,6 +8,7 @@ from talos_stacks.pulumi_cli.ports import port_forwards
 from talos_stacks.pulumi_cli.ports.gateway import PortForwardError
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Topology
+from talos_stacks.topology.port_forwards import check_forwards_open_to_all
 
 
 @dataclass(frozen=True)
@@ -40,9 +41,10 @@ def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Map
         if exposed:
             yield f"the port forwards to {', '.join(exposed)} are open, although only an update needs them; {hint}"
         return
-    if exposed:
-        if topology.platform.port_forward_mode is True:
-            hint = "set platform.talosApi.open to false or during-up when this is no longer needed"
+    is_permanent = topology.platform.port_forward_mode is True
+    if exposed and not (is_permanent and _limits_sources(topology)):
+        if is_permanent:
+            hint = "list the addresses that you connect from in firewall.talosApi, or close the ports"
         yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {hint}"
     for name in exposed:
         if reports[name].maintenance:
@@ -51,3 +53,8 @@ def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Map
             if topology.firewall:
                 risk += ", unless it has booted with firewall.talosApi in its user data"
             yield f"{name}: is in maintenance mode, and {risk}"
+
+
+def _limits_sources(topology: Topology) -> bool:
+    """Return whether the stack has a firewall that keeps most of the Internet from the Talos API."""
+    return topology.firewall is not None and not any(check_forwards_open_to_all(topology))

@@ -37,7 +37,7 @@ def _server(server_id: str, inventory: Inventory) -> dict[str, Any]:
         "tags": entry["state"].get("tags", []),
         "state": "stopped" if entry.get("stopped") else "running",
         "protected": entry["state"].get("protected", False),
-        "image": {"id": uuid_of(image)} if image in inventory else None,
+        "image": {"id": uuid_of(image), "name": inventory[image]["name"]} if image in inventory else None,
         "volumes": {str(slot): {"id": uuid_of(volume)} for slot, volume in enumerate(volumes)},
         "private_nics": [
             {"id": uuid_of(nic_id), "private_network_id": uuid_of(nic["state"]["privateNetworkId"])}

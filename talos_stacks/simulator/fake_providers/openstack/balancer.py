@@ -1,9 +1,10 @@
 """Octavia load balancers. Only their addresses are modeled; the lab's own load balancer carries the traffic."""
 
+import os
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Inventory
+from talos_stacks.simulator.fake_providers.cloud import Cloud, Inventory
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.network import allocate_address
 from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT, OpenStackResource
@@ -13,6 +14,9 @@ from talos_stacks.simulator.fake_providers.values import Properties
 
 _NO_REPLACEMENT = frozenset({"adminStateUp", "name", "tags"})
 _ENABLED = MappingProxyType({"adminStateUp": True})
+OCTAVIA_PROVIDER = "LAB_OCTAVIA_PROVIDER"
+_METHODS = {"amphora": ("LEAST_CONNECTIONS", "ROUND_ROBIN", "SOURCE_IP"), "ovn": ("SOURCE_IP", "SOURCE_IP_PORT")}
+"""The methods of each Octavia provider. OVN's are ``OVN_NATIVE_LB_ALGORITHMS`` in ovn-octavia-provider."""
 
 
 class LoadBalancer(OpenStackResource):
@@ -26,8 +30,12 @@ class LoadBalancer(OpenStackResource):
     replaced_by = frozenset(package.BALANCER.inputs) - _NO_REPLACEMENT - {"securityGroupIds", "vipQosPolicyId"}
     computed = ("vipPortId",)
     defaults = _ENABLED
-    cloud_defaults = MappingProxyType({"loadbalancerProvider": "amphora", "tenantId": PROJECT})
     optional_computed = ("vipNetworkId", "vipPortId")
+
+    def __init__(self, cloud: Cloud) -> None:
+        provider = os.environ.get(OCTAVIA_PROVIDER) or "amphora"
+        self.cloud_defaults = {"loadbalancerProvider": provider, "tenantId": PROJECT}
+        super().__init__(cloud)
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Allocate the VIP."""
@@ -66,6 +74,14 @@ class Pool(OpenStackResource):
     )
     replaced_by = frozenset({"listenerId", "loadbalancerId", "protocol", "region", "tenantId"})
     defaults = _ENABLED
+
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
+        """Reject a method that the load balancer's provider lacks."""
+        balancer = planned.get("loadbalancerId") or inventory[planned["listenerId"]]["state"]["loadbalancerId"]
+        provider, method = inventory[balancer]["state"]["loadbalancerProvider"], planned["lbMethod"]
+        if method not in _METHODS.get(provider, (method,)):
+            raise ProviderError(f"{provider} provider does not support {method} algorithm")
+        return {}
 
 
 class Monitor(OpenStackResource):

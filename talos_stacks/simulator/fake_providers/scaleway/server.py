@@ -291,6 +291,11 @@ class PrivateNic(ScalewayResource):
             await self._cloud.machines.power(uuid_of(planned["serverId"]), "on")
         else:
             await self._cloud.machines.create(_hardware(planned["serverId"], inventory, nic["address"], resource_id))
+            if server["facts"]["platform"] == "scaleway":
+                # Talos waits for the metadata API before maintenance mode. Scaleway's use-cloud-init.mdx says that
+                # an Instance needs a public address for that, and the lab simulates none.
+                await self._cloud.machines.set_connected(uuid_of(planned["serverId"]), is_connected=False)
+                await warn(f"server {server['name']} waits for 169.254.42.42, which it cannot reach")
         if routed and server.get("stopped"):
             await self._cloud.machines.power(uuid_of(planned["serverId"]), "off")
         return resource_id, created

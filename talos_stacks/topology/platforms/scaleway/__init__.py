@@ -29,6 +29,8 @@ PLATFORM = PlatformKind(
         Rule(rules.check_gateway_id, reads=(_PLATFORM,)),
         Rule(rules.check_unfiltered_forwards, warning=True, reads=(_PLATFORM, ("firewall", "*"))),
         Rule(rules.check_public_sources, warning=True, reads=(_PLATFORM, ("firewall", "*"))),
+        Rule(rules.check_kubernetes_forward, warning=True, reads=(_PLATFORM, (*_PLATFORM, "*"))),
+        Rule(rules.check_metadata_image, warning=True, reads=(_PLATFORM, ("images", "*"))),
         Rule(rules.check_gateway_private_address, reads=(_PLATFORM, ("network", "gateway"))),
         Rule(rules.check_private_load_balancer_address, reads=(_PLATFORM, _BALANCERS, (*_BALANCERS, "*"))),
         Rule(rules.check_reserved_addresses, reads=(_NODES, ("network", "gateway"), (*_BALANCERS, "*"))),

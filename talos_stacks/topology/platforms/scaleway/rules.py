@@ -186,6 +186,28 @@ def check_public_sources(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("firewall", "talosApi"), NOTHING, message, hint)
 
 
+def check_kubernetes_forward(topology: Topology) -> Iterator[Finding]:
+    """Warn that `kubernetesApi.open` opens no port without the other port forwards."""
+    settings = _settings(topology)
+    if settings.kubernetes_api.open and not settings.port_forward_mode:
+        hint = "set platform.talosApi.open to during-up, or remove this key"
+        yield Finding.at(
+            ("platform", "kubernetesApi", "open"), True, "opens no port while talosApi.open is false", hint
+        )
+
+
+def check_metadata_image(topology: Topology) -> Iterator[Finding]:
+    """Warn about Talos's `scaleway` platform, whose metadata service an Instance without a public address lacks."""
+    message = "makes a new Instance wait for the metadata service, which it cannot reach without a public address"
+    if _settings(topology).boot_image == "scaleway":
+        hint = "remove it: new Instances then get the nocloud image, and existing ones keep theirs"
+        yield Finding.at(("platform", "bootImage"), "scaleway", message, hint)
+    for name, image in topology.images.items():
+        for index, argument in enumerate(image.extra_kernel_args):
+            if argument == "talos.platform=scaleway":
+                yield Finding.at(("images", name, "extraKernelArgs", index), argument, message, "remove it")
+
+
 def check_gateway_private_address(topology: Topology) -> Iterator[Finding]:
     """Require a private address for a new gateway, so that it is reserved before any Instance can take it."""
     if _settings(topology).makes_a_network and topology.network.gateway is None:

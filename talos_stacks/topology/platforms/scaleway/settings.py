@@ -52,11 +52,19 @@ class Gateway(Model):
 
 
 class TalosApi(Model):
-    """Gateway port forwards for reaching the nodes from outside. Only `firewall` limits who can use them."""
+    """Gateway port forwards for reaching the nodes from outside. `firewall` limits who can use them."""
 
     open: PortForwardMode = False
     """When the port forwards are open: always (true), only during a command (during-up), or never
     (false). With false, nodes are reached at their private addresses."""
+
+
+class KubernetesApi(Model):
+    """The gateway port forward to the cluster's endpoint, for kubectl outside the private network."""
+
+    open: bool = False
+    """Whether this port forward stays open when `talosApi.open: during-up` closes the others. The load balancer then
+    admits only the cluster's own networks and `firewall.kubernetesApi`."""
 
 
 class PlacementGroups(Model):
@@ -102,6 +110,8 @@ class ScalewaySettings(Platform):
     """The public gateway of the private network."""
     talos_api: TalosApi = TalosApi()
     """Gateway port forwards for reaching the nodes from outside the private network. They are closed by default."""
+    kubernetes_api: KubernetesApi = KubernetesApi()
+    """The gateway port forward for kubectl. By default, it opens and closes with those of `talosApi`."""
     load_balancer: AsciiName | None = Field(default=None, examples=["LB-S"])
     """The type of private load balancer to create for the Kubernetes API, at the address in `apiServer.loadBalancers`.
     If omitted, none is created."""
@@ -110,9 +120,10 @@ class ScalewaySettings(Platform):
     is created."""
     root_volume: RootVolume = RootVolume(size=20)
     """The default boot volume for Instances, which is 20 GB of block storage. A node can override it."""
-    boot_image: Literal["scaleway", "nocloud"] = "scaleway"
-    """The Talos platform of the boot images and installers. scaleway needs Scaleway's metadata service to boot, and
-    nocloud does not. A configured node changes at its next Talos upgrade."""
+    boot_image: Literal["scaleway", "nocloud"] = "nocloud"
+    """The Talos platform of the boot images and installers. scaleway needs the metadata service, which requires a
+    public address. Without this key, an existing Instance keeps its platform. With it, each changes at its next Talos
+    upgrade."""
     image_bucket: Bucket | None = None
     """The name of the bucket to create for importing boot images. Defaults to <cluster>-images-<start of the project
     ID>, because bucket names are global."""
@@ -121,6 +132,16 @@ class ScalewaySettings(Platform):
     def talos_platform(self) -> str:
         """The value of ``bootImage``."""
         return self.boot_image
+
+    @property
+    def kept_talos_platforms(self) -> tuple[str, ...]:
+        """Both platforms, unless the stack file sets ``bootImage``."""
+        return () if "boot_image" in self.model_fields_set else ("nocloud", "scaleway")
+
+    @property
+    def keeps_kubernetes_api_open(self) -> bool:
+        """The value of ``kubernetesApi.open``."""
+        return self.kubernetes_api.open
 
     @property
     def leases(self) -> bool:
