@@ -190,10 +190,9 @@ def check_kubernetes_forward(topology: Topology) -> Iterator[Finding]:
     """Warn that `kubernetesApi.open` opens no port without the other port forwards."""
     settings = _settings(topology)
     if settings.kubernetes_api.open and not settings.port_forward_mode:
-        hint = "set platform.talosApi.open to during-up, or remove this key"
-        yield Finding.at(
-            ("platform", "kubernetesApi", "open"), True, "opens no port while talosApi.open is false", hint
-        )
+        message = "opens no port while platform.talosApi.open is false"
+        hint = "set that to during-up, or remove this key"
+        yield Finding.at(("platform", "kubernetesApi", "open"), True, message, hint)
 
 
 def check_metadata_image(topology: Topology) -> Iterator[Finding]:
