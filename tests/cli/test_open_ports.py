@@ -1,5 +1,7 @@
 """The findings of `talos-stacks status` for nodes that are open to the Internet."""
 
+import pytest
+
 from talos_stacks.cli.commands.status.gateway import OpenPorts, findings
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.topology import load
@@ -16,3 +18,11 @@ def test_exposed_node_in_maintenance_mode_is_flagged() -> None:
     assert exposed.endswith("`talos-stacks recover --stack demo`")
     assert flagged == risk
     assert risk not in findings("demo", topology, OpenPorts({"172.16.20.11": "2026-08-01T10:00:00Z"}), reports)
+
+
+@pytest.mark.parametrize(("sources", "is_finding"), [(["198.51.100.7/32"], False), (["0.0.0.0/0"], True), (None, True)])
+def test_ports_that_are_meant_to_be_open_are_a_finding_only_if_anyone_can_use_them(sources, is_finding) -> None:
+    raw = valid("scaleway", lambda raw: raw["platform"].update(talosApi={"open": True}))
+    topology = load(raw | ({"firewall": {"talosApi": sources}} if sources else {}))
+    found = findings("demo", topology, OpenPorts({"172.16.20.11": "2026-08-01T10:00:00Z"}), {"cp-01": NodeReport()})
+    assert len(list(found)) == is_finding

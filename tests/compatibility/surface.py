@@ -95,6 +95,9 @@ def urns():
         ]
         with patch.object(PreviousState, "resources", state):
             registered = requests(cluster, foundation=foundation, secrets=secrets, preview=True)
+            if cluster and cluster["platform"]["kind"] == "scaleway":  # Existing Instances keep this image.
+                cluster["platform"]["bootImage"] = "scaleway"
+                registered |= requests(cluster, foundation=foundation, secrets=secrets, preview=True)
         for request in registered.values():
             types, ancestor = [], request
             while ancestor and ancestor.type != "pulumi:pulumi:Stack":

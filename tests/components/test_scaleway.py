@@ -20,7 +20,7 @@ from tests.versions import TALOS
 pytestmark = pytest.mark.slow
 
 PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
-IMAGE = f"talos-{TALOS}-37656798-scaleway-amd64.qcow2"
+IMAGE = f"talos-{TALOS}-37656798-nocloud-amd64.qcow2"
 PROVIDER_VARIABLES = [
     "SCW_ACCESS_KEY",
     "SCW_SECRET_KEY",
@@ -59,7 +59,7 @@ def full() -> Resources:
 
 def test_image_is_imported_through_bucket_and_snapshot() -> None:
     (file,) = of_kind(small(), "ImageFile").values()
-    assert file["url"].endswith(f"/{TALOS}/scaleway-amd64.qcow2") and file["endpoint"] == "https://s3.fr-par.scw.cloud"
+    assert file["url"].endswith(f"/{TALOS}/nocloud-amd64.qcow2") and file["endpoint"] == "https://s3.fr-par.scw.cloud"
     assert (file["bucket"], file["largest"]) == ("demo-images-2b6f0c1e", 20 * 10**9)
     (snapshot,) = of_kind(small(), "Snapshot").values()
     assert snapshot["import"] == {"bucket": file["bucket"], "key": file["key"]}

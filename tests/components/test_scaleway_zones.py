@@ -1,4 +1,4 @@
-"""Instances in the zones of a Scaleway region, boot images and the rebuild of a lost state, with the fake provider."""
+"""Instances in the zones of a Scaleway region, and the rebuild of a lost state, with the fake provider."""
 
 import json
 from dataclasses import replace
@@ -17,9 +17,9 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_state import StateIndex, resource_kind
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import load
-from tests.advice.reading import named_in, replaced_urns
+from tests.advice.reading import named_in
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
@@ -157,33 +157,6 @@ def test_rebuild_does_not_take_over_a_bucket_that_it_cannot_list(
     monkeypatch.setattr(upload, "list_bucket", AsyncMock(side_effect=OperationError("timed out")))
     with pytest.raises(pulumi.RunError, match=r"cannot be listed.*timed out; run `recover` again"):
         stack.preview(lose_state(stack))
-
-
-def test_nocloud_image_boots_when_the_instance_is_replaced(stack: Deployment, warnings: list[str]) -> None:
-    raw = cluster((), bootImage="nocloud")
-    assert {step.operation for step in stack.up(raw) if step.kind == "Server"} == {"update"}  # of the user data
-    assert stack.site.machines.calls == []
-    advice = named_in("\n".join(warnings), "bootImage: worker has no config yet(.*)")
-    steps = stack.up(raw, replace=replaced_urns(advice, stack.state.values()))
-    assert {step.name for step in steps if step.kind in ("Server", "Volume")} == {"worker"}
-    assert stack.site.machines.hardware["platform"] == "nocloud"
-    (image,) = (item for item in stack.state.values() if resource_kind(item) == "Image" and "nocloud" in item["urn"])
-    assert stack.resource("Server", "worker")["outputs"]["image"] == image["id"]
-
-
-def test_nocloud_image_boots_when_the_stack_is_created_again(stack: Deployment, warnings: list[str]) -> None:
-    raw = cluster((), bootImage="nocloud")
-    stack.preview(raw)
-    assert "or destroy a stack in which no node has booted" in str(warnings)
-    stack.destroy()
-    warnings.clear()
-    stack.up(raw)
-    assert stack.site.machines.hardware["platform"] == "nocloud" and "bootImage" not in str(warnings)
-
-
-def test_nocloud_image_has_the_nocloud_installer(tmp_path: Path) -> None:
-    patches = make_plan(cluster((), bootImage="nocloud"), patches=tmp_path).patches["worker"]
-    assert any("/nocloud-installer/" in patch.text for patch in patches)
 
 
 LABELED = {

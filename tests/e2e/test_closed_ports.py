@@ -47,7 +47,7 @@ def test_commands_share_the_ports_and_close_them_however_they_end(platform, answ
 
 def test_plan_undoes_an_upgrade_that_was_canceled_in_a_reboot(rehearsal):
     rehearsal.topology = small_cluster("scaleway")
-    rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}, "bootImage": "nocloud"}
+    rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}}
     rehearsal.save()
     plan = str(rehearsal.project / "plan-lab.json")
     with rehearsal.deployed() as lab:

@@ -108,7 +108,7 @@ def add_scaleway_ids(topology, ids):
 def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal, kind, add_ids) -> None:
     use_small_cluster(rehearsal, kind)
     if kind == "scaleway":
-        rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}, "bootImage": "nocloud"}
+        rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}}
         rehearsal.save()
     with rehearsal.deployed():
         ids = {kind_and_name(item["urn"]): item.get("id", "").rpartition("/")[2] for item in rehearsal.state()}

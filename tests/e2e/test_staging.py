@@ -223,7 +223,7 @@ def test_every_opened_port_is_closed_afterwards(staging: Rehearsal) -> None:
 
 @pytest.mark.exhaustive
 @pytest.mark.usefixtures("extra_node")
-def test_permanently_open_ports_change_no_node_and_cause_warnings(staging: Rehearsal) -> None:
+def test_permanently_open_ports_change_no_node_and_leave_the_status_healthy(staging: Rehearsal) -> None:
     staging.up()
     staging.topology["platform"]["talosApi"]["open"] = True
     staging.save()
@@ -231,7 +231,6 @@ def test_permanently_open_ports_change_no_node_and_cause_warnings(staging: Rehea
     staging.up()
     output = staging.pulumi("preview", "--non-interactive")
     assert "the APIs of all nodes are open to the Internet since 2" in output
-    report = first_json(staging.cli("status", "--output", "json", fails=True))  # A finding makes it fail.
+    report = first_json(staging.cli("status", "--output", "json"))
     assert {row["stage"] for row in report["nodes"]} == {"running"} and report["cluster"]["endpointAnswers"]
-    (finding,) = report["findings"]
-    assert finding.startswith("open to the whole Internet since 2") and "staging-system-01" in finding
+    assert report["findings"] == []

@@ -81,7 +81,7 @@ def test_kubernetes_upgrade_pauses_before_it_begins_and_before_the_kubelets(rehe
 def test_vms_are_resized_replaced_and_retired_across_windows_with_closed_ports(rehearsal: Rehearsal) -> None:
     install_clock(rehearsal)
     rehearsal.topology = small_cluster("scaleway")
-    rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}, "bootImage": "nocloud"}
+    rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}}
     nodes = rehearsal.topology["nodes"]
     nodes.append(nodes[1] | {"name": "small-worker-2", "address": "10.30.0.122"})
     workers = [node["name"] for node in nodes[1:]]

@@ -17,6 +17,7 @@ from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, UnusableError
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.simulator.fake_providers.openstack.balancer import OCTAVIA_PROVIDER
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.topology import load
@@ -444,3 +445,16 @@ def test_boot_volume_is_removed_and_added_by_a_replacement(stack: Deployment) ->
         assert replaced(stack.up(cluster(bootVolume=boot_volume))) == {"Instance", "VolumeAttach"}
         assert stack.resource("Instance", WORKER)["inputs"].keys() & {"imageId", "blockDevices"} == {source}
         assert stack.up(cluster(bootVolume=boot_volume)) == []
+
+
+@pytest.mark.parametrize(("provider", "method"), [("amphora", "ROUND_ROBIN"), ("ovn", "SOURCE_IP_PORT")])
+def test_pool_has_a_method_of_the_clouds_octavia_provider(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, provider: str, method: str
+) -> None:
+    monkeypatch.setenv(OCTAVIA_PROVIDER, provider)
+    raw = cluster(platform(loadBalancer=True)) | {"apiServer": {"loadBalancers": ["10.30.0.5"]}}
+    stack = Deployment(Site("openstack", tmp_path, raw))
+    stack.preview(raw)
+    stack.up(raw)
+    assert stack.resource("Pool", "api")["outputs"]["lbMethod"] == method
+    assert stack.preview(raw) == []

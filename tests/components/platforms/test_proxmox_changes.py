@@ -138,11 +138,11 @@ def test_longer_timeout_applies_only_to_the_next_download(stack: Deployment) -> 
     def download_timeouts() -> list[int]:
         return [item["outputs"]["uploadTimeout"] for item in stack.state.values() if item["type"].endswith(":File")]
 
-    topology = cluster() | {"rollout": {"timeout": 3600}}
+    topology = cluster() | {"rollout": {"timeout": 7200}}
     assert [step for step in stack.up(topology) if step.kind == "File"] == []
-    assert download_timeouts() == [600]
-    stack.up(topology | {"imageFactory": "https://factory.example.net"})
     assert download_timeouts() == [3600]
+    stack.up(topology | {"imageFactory": "https://factory.example.net"})
+    assert download_timeouts() == [7200]
 
 
 def test_scsi_controller_changes_in_place_and_stays_without_the_key(stack: Deployment) -> None:

@@ -27,6 +27,7 @@ class Cloud:
         self.cluster = cluster() if kind == "openstack" else small_cluster(kind)
         self.cluster["platform"]["talosApi"] = {"open": "during-up"}
         self.deployed = [CONTROL_PLANE, WORKER]
+        self.others = []
         self.errors = {}
         self.config = {
             f"talos-stacks:{name}": {"value": "not-a-key"} for name in ("openstackSecret", "scalewaySecretKey")
@@ -70,4 +71,4 @@ class Cloud:
             return {"urn": urn, "type": token, "custom": True, "id": "mine", "inputs": inputs}
 
         nodes = [resource(tokens.CONFIGURATION_APPLY, address, node=address) for address in self.deployed]
-        return {"resources": [resource("openstack:networking/subnet:Subnet", "subnet"), *nodes]}
+        return {"resources": [resource("openstack:networking/subnet:Subnet", "subnet"), *nodes, *self.others]}
