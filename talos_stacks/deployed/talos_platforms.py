@@ -30,8 +30,7 @@ def on_machine_platforms(plan: P, state: "DeployedState", replaced: Collection[s
             old = NodeFacts(plan.topology, node).installer
             new = NodeFacts(topology, node).installer
             patches[node.name] = tuple(
-                replace(patch, text=patch.text.replace(old, new)) if old in patch.text else patch
-                for patch in patches[node.name]
+                replace(patch, text=patch.text.replace(old, new)) for patch in patches[node.name]
             )
     return replace(plan, topology=topology, patches=patches)
 

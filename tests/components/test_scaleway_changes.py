@@ -198,7 +198,7 @@ def test_instance_of_another_tool_is_adopted_as_it_is(tmp_path: Path, monkeypatc
     answer_with(monkeypatch, LabApi(tmp_path))
     existing = cluster({"privateNetwork": ID, "gateway": {"address": "203.0.113.10"}}, volumes={})
     stack = Deployment(Site("scaleway", tmp_path, existing))
-    stack.up(existing)
+    stack.up(existing | {"platform": existing["platform"] | {"bootImage": "scaleway"}})
     drift(stack, set_by_hand)
     drift(stack, delete_image)
     parts = {"id": "Server", "privateNic": "PrivateNic", "address": "Ip"}

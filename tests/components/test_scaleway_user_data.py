@@ -41,7 +41,7 @@ def cluster(operator=None, **platform):
 @pytest.fixture(scope="module")
 def without_firewall(tmp_path_factory):
     deployment = Deployment(Site("scaleway", tmp_path_factory.mktemp("site")))
-    deployment.up(cluster())
+    deployment.up(cluster(bootImage="scaleway"))  # This image needs no user data.
     return deployment
 
 
@@ -94,7 +94,7 @@ def test_user_data_follows_the_firewall_without_a_reboot_or_replacement(stack, w
         assert set(stack.up(cluster(operator))) == UPDATES
         assert admitted(stack) == admitted(stack, image="nocloud") == sources
     assert stack.site.machines.calls == []
-    assert sum(f"run `talos-stacks replace {WORKER}`" in line for line in warnings) == 3
+    assert sum(f"does not answer, run `talos-stacks replace {WORKER}`" in line for line in warnings) == 3
     assert stack.preview(cluster()) == []
 
 

@@ -77,7 +77,7 @@ def _parse_server(server: dict[str, Any]) -> ScalewayInstance:
         server["name"],
         tuple(server["tags"]),
         frozenset(volume["id"] for slot, volume in server["volumes"].items() if slot != _ROOT_SLOT),
-        image=server["image"]["name"] if server["image"] else None,
+        image=server["image"].get("name", "") if server["image"] else None,
         is_protected=server["protected"],
         state=server["state"],
         private_nics={nic["id"]: nic["private_network_id"] for nic in server["private_nics"]},

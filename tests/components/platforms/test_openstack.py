@@ -453,6 +453,7 @@ def test_pool_has_a_method_of_the_clouds_octavia_provider(
 ) -> None:
     monkeypatch.setenv(OCTAVIA_PROVIDER, provider)
     raw = cluster(platform(loadBalancer=True)) | {"apiServer": {"loadBalancers": ["10.30.0.5"]}}
+    raw["endpoint"] = "https://10.30.0.5:6443"
     stack = Deployment(Site("openstack", tmp_path, raw))
     stack.preview(raw)
     stack.up(raw)

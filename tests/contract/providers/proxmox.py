@@ -31,6 +31,8 @@ DIFFERENCES = {
     "Invoke getVm:getVm.status": "Talos shut the VM down, which is not among the plugin's calls",
 }
 UNDECLARED = {schema.token for schema in (package.FILE_LEGACY, package.PCI, package.PCI_LEGACY)}
+UNRECORDED = ("file:File.uploadTimeout",)
+"""The inputs that the next recording must add. The fake follows the provider's schema for them."""
 
 
 @contextmanager

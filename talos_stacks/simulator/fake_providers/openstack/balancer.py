@@ -19,6 +19,10 @@ _METHODS = {"amphora": ("LEAST_CONNECTIONS", "ROUND_ROBIN", "SOURCE_IP"), "ovn":
 """The methods of each Octavia provider. OVN's are ``OVN_NATIVE_LB_ALGORITHMS`` in ovn-octavia-provider."""
 
 
+def _provider() -> str:
+    return os.environ.get(OCTAVIA_PROVIDER) or "amphora"
+
+
 class LoadBalancer(OpenStackResource):
     """A load balancer. Its VIP is on a port with the same id."""
 
@@ -33,8 +37,7 @@ class LoadBalancer(OpenStackResource):
     optional_computed = ("vipNetworkId", "vipPortId")
 
     def __init__(self, cloud: Cloud) -> None:
-        provider = os.environ.get(OCTAVIA_PROVIDER) or "amphora"
-        self.cloud_defaults = {"loadbalancerProvider": provider, "tenantId": PROJECT}
+        self.cloud_defaults = {"loadbalancerProvider": _provider(), "tenantId": PROJECT}
         super().__init__(cloud)
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
@@ -76,9 +79,8 @@ class Pool(OpenStackResource):
     defaults = _ENABLED
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a method that the load balancer's provider lacks."""
-        balancer = planned.get("loadbalancerId") or inventory[planned["listenerId"]]["state"]["loadbalancerId"]
-        provider, method = inventory[balancer]["state"]["loadbalancerProvider"], planned["lbMethod"]
+        """Reject a method that the cloud's Octavia provider lacks."""
+        provider, method = _provider(), planned["lbMethod"]
         if method not in _METHODS.get(provider, (method,)):
             raise ProviderError(f"{provider} provider does not support {method} algorithm")
         return {}
