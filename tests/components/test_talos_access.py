@@ -73,5 +73,6 @@ def test_oidc_kubeconfig_has_the_ca_and_no_secret() -> None:
 
 @pytest.mark.parametrize(("mode", "expected"), [(True, "203.0.113.10:40005"), ("during-up", None), (False, None)])
 def test_people_get_only_gateway_ports_that_stay_open(mode: bool | str, expected: str | None) -> None:
-    topology = load(valid("scaleway-every-key", lambda raw: raw["platform"].update(talosApi={"open": mode})))
+    ports = {"talosApi": {"open": mode}, "kubernetesApi": {"open": False}}
+    topology = load(valid("scaleway-every-key", lambda raw: raw["platform"].update(ports)))
     assert permanent_forward(topology, "k8s.example.net", 6443) == expected

@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 @pytest.mark.parametrize(("platform", "answers"), [("scaleway", {}), ("openstack", OUTSIDE)])
 def test_commands_share_the_ports_and_close_them_however_they_end(platform, answers, tmp_path):
+    for_kubectl = {40005} if platform == "scaleway" else set()
     with new_stack(tmp_path, platform, **answers) as (lab, _):
         lab.topology["platform"]["talosApi"] = {"open": "during-up"}
         lab.topology["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}
@@ -27,7 +28,7 @@ def test_commands_share_the_ports_and_close_them_however_they_end(platform, answ
             eventually(lambda: lab.journal("configuration") or update.poll() is not None, within=180)
             os.killpg(update.pid, signal.SIGINT)
             assert update.wait(180) == 130, up_log(lab).read_text()
-        assert lab.journal("port-opened") and open_ports(lab) == set()
+        assert lab.journal("port-opened") and open_ports(lab) <= for_kubectl
         lab.up()
 
         with background_command(lab, "status", "--watch"):
@@ -36,11 +37,11 @@ def test_commands_share_the_ports_and_close_them_however_they_end(platform, answ
             lab.cli("etcd", "snapshot")
             assert "cordoned" not in lab.cli("recover")
             assert CONTROL_PLANE_PORT not in {entry["port"] for entry in lab.journal("port-shut")[since:]}
-        eventually(lambda: open_ports(lab) == set(), what="the ports of the killed command to close")
+        eventually(lambda: open_ports(lab) == for_kubectl, what="the ports of the killed command to close")
 
         assert "no changes" in lab.cli("preview", "--refresh").lower()
         assert "2 of 2 deployed nodes answer" in lab.cli("doctor")
-        assert open_ports(lab) == set()
+        assert open_ports(lab) == for_kubectl
         lab.cli("destroy", "--yes")
         assert open_ports(lab) == set() and lab.journal("violation") == []
 
