@@ -1,20 +1,16 @@
 """The suite for real machines (tests/real), run against simulated ones."""
 
 import json
-import os
-import pty
 import re
 import subprocess
-import sys
 from functools import partial
 
 import pytest
 import yaml
 
-from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
-from talos_stacks.simulator.run import CA_BUNDLE_VARIABLES, EXCLUDED_PREFIXES
-from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
+from tests.e2e.support.real_suite import passed_steps, start_suite, terminal_with, wait_for_suite, work_folder
+from tests.e2e.support.rehearsal import Rehearsal
 from tests.real.settings import NODES
 from tests.real.steps import STEPS
 from tests.versions import (
@@ -60,17 +56,13 @@ def lab_with_pods(tmp_path, monkeypatch):
 
 
 def run_suite(lab, stdin=subprocess.DEVNULL, timeout=90, **variables):
-    """Run the suite in the lab's network. It gets nothing else from the lab but the CA of its Image Factory."""
     topology, folder = lab.topology, lab.project.parent
     *control_planes, worker = (node["address"] for node in topology["nodes"])
     extra_keys = {key: topology[key] for key in ("imageFactory", "images")} | {
         "rollout": {"timeout": timeout, "tryTimeout": 60}
     }
     (folder / "cluster.yaml").write_text(yaml.safe_dump(extra_keys))
-    environment = {
-        name: value for name, value in os.environ.items() if not name.lower().startswith(("real_", *EXCLUDED_PREFIXES))
-    }
-    environment |= dict.fromkeys(CA_BUNDLE_VARIABLES, str(lab.run.bundle)) | {
+    defaults = {
         "REAL_CONTROL_PLANES": ",".join(control_planes),
         "REAL_WORKER": worker,
         "REAL_SUBNET": topology["network"]["nodes"],
@@ -84,28 +76,13 @@ def run_suite(lab, stdin=subprocess.DEVNULL, timeout=90, **variables):
         "REAL_CLUSTER": str(folder / "cluster.yaml"),
         "REAL_UNUSED_ADDRESS": "127.0.10.99",
         "REAL_WORKLOAD": "none",
-        "REAL_PLUGIN": "fake",
-        "REAL_FOLDER": str(folder / "work"),
     }
-    command = wrap_command(lab.run, [sys.executable, "-m", "tests.real"])
-    return subprocess.run(
-        command, cwd=CHECKOUT, env=environment | variables, stdin=stdin, capture_output=True, text=True, check=False
-    )
+    return wait_for_suite(start_suite(lab, defaults | variables, stdin))
 
 
 def run_on_terminal(lab, answer, **variables):
-    keyboard, terminal = pty.openpty()
-    try:
-        os.write(keyboard, f"{answer}\n".encode())
+    with terminal_with(answer) as terminal:
         return run_suite(lab, terminal, **variables)
-    finally:
-        os.close(keyboard)
-        os.close(terminal)
-
-
-def passed_steps(result):
-    assert result.returncode == 0, result.stdout + result.stderr
-    return re.findall(r"^passed +(\S+) +\d+ s  ", result.stdout, re.MULTILINE)
 
 
 def test_nothing_changes_without_confirmation(lab):
@@ -113,7 +90,7 @@ def test_nothing_changes_without_confirmation(lab):
     assert unattended.returncode == 2 and "set REAL_ERASE=yes" in unattended.stderr
     assert declined.returncode == 2 and "Not confirmed" in declined.stderr
     assert all(node["address"] in declined.stdout for node in lab.topology["nodes"])
-    assert lab.journal("configuration") == [] and not (lab.project.parent / "work").exists()
+    assert lab.journal("configuration") == [] and not work_folder(lab).exists()
 
 
 def test_confirmed_run_stops_after_the_named_step(lab):
@@ -138,7 +115,7 @@ def test_run_stops_at_the_first_failed_step(lab):
 def assert_safe(lab):
     # The suite violates these two invariants itself, when it wipes two control planes.
     assert {entry["invariant"] for entry in lab.journal("violation")} <= {QUORUM, TWO_DOWN}
-    assert "PRIVATE KEY" not in (lab.project.parent / "work/commands.log").read_text()
+    assert "PRIVATE KEY" not in (work_folder(lab) / "commands.log").read_text()
 
 
 def test_resumed_run_passes_the_bad_flag_step(lab):
