@@ -26,14 +26,16 @@ _CALL_TIMEOUT = 30.0
 
 
 class Cluster:
-    """The four machines, reached with the credentials that the project saved last."""
+    """The machines, reached with the credentials that the project saved last."""
 
     def __init__(self, settings: Settings, project: Project) -> None:
         topology = load(settings.cluster)
         self._project = project
         self.addresses = settings.addresses
         self.timeout = topology.rollout.timeout
-        self.api_urls = {name: ways.url(self.addresses[name], KUBERNETES_API_PORT) for name in CONTROL_PLANES}
+        self._image_tag = settings.cluster.get("images", {}).get("default", {}).get("tag")
+        control_planes = [name for name in CONTROL_PLANES if name in self.addresses]
+        self.api_urls = {name: ways.url(self.addresses[name], KUBERNETES_API_PORT) for name in control_planes}
         self.api_urls[ENDPOINT] = topology.endpoint.url
 
     def talos(self, node: str) -> Client:
@@ -48,6 +50,10 @@ class Cluster:
                 return await call(client)
 
         return dict(zip(names, await asyncio.gather(*map(query_one, names)), strict=True))
+
+    async def expect_talos(self, version: str, names: Sequence[str] = NODES) -> None:
+        tags = {node: running.tag for node, running in (await self.query(Client.version, names)).items()}
+        expect_equal(tags, dict.fromkeys(names, self._image_tag or version), "Talos versions")
 
     async def maintenance_error(self, node: str) -> str:
         """Return why a machine is not in maintenance mode, or an empty string. Every Talos lists disks there."""
@@ -82,6 +88,12 @@ class Cluster:
     async def nodes(self) -> dict[str, Node]:
         async with self.kubernetes() as client:
             return {node.name: node for node in await nodes(client)}
+
+    async def node_uid(self, name: str) -> str | None:
+        async with self.kubernetes() as client:
+            with unless_not_found():
+                return (await client.get(f"/api/v1/nodes/{name}"))["metadata"]["uid"]
+        return None
 
     async def create_secret(self, name: str) -> None:
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}}

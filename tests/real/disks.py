@@ -2,7 +2,7 @@
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.hardware import read_disks
-from tests.real.expectations import StepSkippedError, expect
+from tests.real.expectations import StepSkippedError, expect, expect_failure
 from tests.real.run import Run
 from tests.real.settings import NODES, WORKER
 
@@ -20,12 +20,6 @@ _OPAQUE = "size(bytes(disk.serial)) > 999"
 """The hardware check cannot evaluate this selector, so Talos gets the volume and fails it."""
 
 
-def _expect_failure(result, *texts: str) -> None:
-    expect(result.code, f"the command succeeded:\n{result.output}")
-    for text in texts:
-        expect(text in result.output, f'the output does not contain "{text}":\n{result.output}')
-
-
 async def wrong_install_disk(run: Run) -> str:
     async with Client(run.cluster.addresses[WORKER], None) as client:
         disks = [disk.dev_path for disk in await read_disks(client) if not disk.readonly]
@@ -34,7 +28,7 @@ async def wrong_install_disk(run: Run) -> str:
     with run.project.edit() as cluster:
         cluster["nodes"][NODES.index(WORKER)]["installDisk"] = _MISSING_DISK
     try:
-        _expect_failure(await run.project.up(check=False), "installDisk", _MISSING_DISK, *disks)
+        expect_failure(await run.project.up(check=False), "installDisk", _MISSING_DISK, *disks)
     finally:
         with run.project.edit() as cluster:
             cluster["nodes"] = run.settings.cluster["nodes"]
@@ -50,11 +44,11 @@ async def failed_volume(run: Run) -> str:
     project, file = run.project, run.project.patch_file("worker/96-volume.yaml")
     try:
         file.write_text(_VOLUME_PATCH % _NO_DISK)
-        _expect_failure(await project.up(check=False), "the hardware check failed", "volume u-life-cycle")
+        expect_failure(await project.up(check=False), "the hardware check failed", "volume u-life-cycle")
         file.write_text(_VOLUME_PATCH % _OPAQUE)
         quoted = "volume u-life-cycle: is in phase failed: no disks matched"
-        _expect_failure(await project.up(check=False), quoted)
-        _expect_failure(await project.talos_stacks("status", check=False), quoted)
+        expect_failure(await project.up(check=False), quoted)
+        expect_failure(await project.talos_stacks("status", check=False), quoted)
     finally:
         file.unlink()
         await project.up()

@@ -5,6 +5,7 @@ import time
 from collections.abc import Awaitable, Callable
 
 from talos_stacks.clients import kubernetes as kubeapi
+from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.talos import TalosError, kubernetes
 
 
@@ -16,7 +17,7 @@ class StepSkippedError(Exception):
     """The machines cannot run a step."""
 
 
-FAILURES = (StepError, TalosError, kubeapi.KubernetesError, kubernetes.KubernetesProbeError)
+FAILURES = (StepError, TalosError, kubeapi.KubernetesError, kubernetes.KubernetesProbeError, ProxmoxError)
 _POLL_INTERVAL = 0.5
 
 
@@ -27,6 +28,12 @@ def expect(condition: object, message: str) -> None:
 
 def expect_equal(actual: object, expected: object, what: str) -> None:
     expect(actual == expected, f"{what}: expected {expected}, got {actual}")
+
+
+def expect_failure(result, *texts: str) -> None:
+    expect(result.code, f"the command succeeded:\n{result.output}")
+    for text in texts:
+        expect(text in result.output, f'the output does not contain "{text}":\n{result.output}')
 
 
 async def eventually(check: Callable[[], Awaitable[object]], timeout: float) -> None:

@@ -18,15 +18,18 @@ import yaml
 from talos_stacks.cli.deployed import plugins
 from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.shims import write_script
+from talos_stacks.pulumi_cli.shims import write_language_host, write_script
+from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from tests.real.expectations import expect
-from tests.real.settings import Settings, addresses_of
+from tests.real.proxmox.host import Host
+from tests.real.settings import Settings
 from tools.programs import find_program
 
 STACK = "real"
 _CLUSTER_KEY = f"{PROJECT}:cluster"
 _COMMANDS = Path(sys.executable).parent
-_FOREIGN_VARIABLES = ("PULUMI_", "TALOS_STACKS_", "TALOSCONFIG", "KUBECONFIG")
+_FOREIGN_VARIABLES = ("PULUMI_", "TALOS_STACKS_", "PROXMOX_VE_", "TALOSCONFIG", "KUBECONFIG")
+_PULUMI_OPTIONS = ("--stack", STACK, "--non-interactive")
 _LAST_LINES = 40
 
 
@@ -44,6 +47,16 @@ class Result:
         return json.loads(self.stdout)
 
 
+def _describe_machines(settings: Settings) -> str:
+    """Describe the machines by all that identifies them."""
+    addresses = ", ".join(settings.addresses.values())
+    if not settings.is_on_proxmox:
+        return addresses
+    host = Host(settings)
+    vm_ids = " and ".join(map(str, host.vm_ids.values()))
+    return f"{addresses} (VMs {vm_ids} in the pool {host.pool}, on {host.name} at {host.endpoint})"
+
+
 class Project:
     """One project with one stack. Every command and its output go to ``log``."""
 
@@ -55,6 +68,7 @@ class Project:
         self.talosconfig = self.folder / "talosconfig"
         self.kubeconfig = self.folder / "kubeconfig"
         self._stack_file = self.root / f"Pulumi.{STACK}.yaml"
+        self._machines_file = self.folder / "machines.txt"
 
     def errors(self) -> Iterator[str]:
         """Report why the run cannot start. The work folder of other machines may hold the only keys to a cluster."""
@@ -64,39 +78,53 @@ class Project:
                 "REAL_PLUGIN: the Talos provider plugin is not installed; install it"
                 " (docs/how-to/install.md#provider-plugins), or set REAL_PLUGIN=fake"
             )
-        if self._stack_file.exists():
-            if (addresses := addresses_of(self.cluster())).items() - settings.addresses.items():
-                others = ", ".join(addresses.values())
-                yield f"REAL_FOLDER: {self.folder} belongs to a run on {others}; name another folder"
-        elif settings.resume:
+        if settings.is_on_proxmox and not plugins.find("proxmoxve"):
+            yield (
+                "REAL_PROXMOX_URL: the Proxmox VE provider plugin is not installed; install it"
+                " (docs/reference/installation.md#provider-plugins)"
+            )
+        if settings.resume and not self._stack_file.exists():
             yield f"REAL_FROM: {self.folder} has no run to resume; set REAL_FOLDER, or start without REAL_FROM"
+        elif self._machines_file.exists():
+            if (machines := self._machines_file.read_text()) != _describe_machines(settings):
+                yield f"REAL_FOLDER: {self.folder} belongs to a run on {machines}; name another folder"
         elif self.folder.exists() and (not self.folder.is_dir() or any(self.folder.iterdir())):
             yield f"REAL_FOLDER: {self.folder} is not the work folder of an earlier run; name a new or empty folder"
 
     def describe_plugins(self) -> str:
         talos = "the lab's fake" if self._settings.fake_plugin else plugins.find()
         host = shutil.which("pulumi-language-python") or "the built-in fake"
-        return f"Talos provider plugin: {talos}; language host: {host}"
+        proxmox = f"Proxmox VE provider plugin: {plugins.find('proxmoxve')}; " if self._settings.is_on_proxmox else ""
+        return f"Talos provider plugin: {talos}; {proxmox}language host: {host}"
 
     async def create(self) -> None:
         """Replace the work folder by a new project with an empty stack."""
         if self.folder.exists():
             shutil.rmtree(self.folder)
         self.folder.mkdir(parents=True, mode=0o700)
+        self._machines_file.write_text(_describe_machines(self._settings))
         (self.folder / "state").mkdir()
         (self.folder / "passphrase").write_text(secrets.token_urlsafe(24))
         await self._run("talos-stacks", "new", str(self.root), "--empty", cwd=self.folder)
         link_environment(self.root)
-        self._stack_file.write_text(yaml.safe_dump({"config": {_CLUSTER_KEY: self._settings.cluster}}, sort_keys=False))
+        config = {_CLUSTER_KEY: self._settings.first_cluster}
+        self._stack_file.write_text(yaml.safe_dump({"config": config}, sort_keys=False))
         if self._settings.patches:
             shutil.copytree(self._settings.patches, self.root / "patches", dirs_exist_ok=True)
         await self.pulumi("stack", "init")
 
-    def install_plugin(self) -> None:
-        """Put the chosen plugin first on PATH. The run has its own Pulumi home, which has no plugins."""
+    def install_plugins(self) -> None:
+        """Put the chosen plugins first on PATH. The run has its own Pulumi home, which has no plugins."""
         fake = [sys.executable, "-P", "-m", "talos_stacks.simulator.fake_providers", "talos"]
         command = fake if self._settings.fake_plugin else [str(plugins.find())]
         write_script(self.folder / "bin" / "pulumi-resource-talos", command)
+        if self._settings.is_on_proxmox:
+            write_script(self.folder / "bin" / "pulumi-resource-proxmoxve", [str(plugins.find("proxmoxve"))])
+
+    async def store_proxmox_token(self) -> None:
+        """Make the token a secret of the stack. It goes through standard input, so no command line or log has it."""
+        arguments = ("config", "set", "--secret", "proxmoxApiToken", *_PULUMI_OPTIONS)
+        await self._run("talos-stacks-pulumi", *arguments, stdin=self._settings.proxmox_token)
 
     def cluster(self) -> dict[str, Any]:
         return yaml.safe_load(self._stack_file.read_text())["config"][_CLUSTER_KEY]
@@ -116,9 +144,14 @@ class Project:
     async def up(self, *arguments: str, check: bool = True) -> Result:
         return await self.pulumi("up", "--yes", "--skip-preview", *arguments, check=check)
 
+    async def plain_up(self, *, check: bool = True) -> Result:
+        """Run Pulumi's own `up` with its preview, without a command of talos-stacks around it."""
+        pulumi = ensure_tool(PULUMI)
+        write_language_host(self.folder / "bin", pulumi)
+        return await self._run(str(pulumi), "up", "--yes", *_PULUMI_OPTIONS, check=check)
+
     async def pulumi(self, *arguments: str, check: bool = True, secret: bool = False) -> Result:
-        arguments = (*arguments, "--stack", STACK, "--non-interactive")
-        return await self._run("talos-stacks-pulumi", *arguments, check=check, secret=secret)
+        return await self._run("talos-stacks-pulumi", *arguments, *_PULUMI_OPTIONS, check=check, secret=secret)
 
     async def talos_stacks(self, *arguments: str, check: bool = True) -> Result:
         return await self._run("talos-stacks", *arguments, "--stack", STACK, check=check)
@@ -135,12 +168,22 @@ class Project:
             file.touch(mode=0o600)
             file.write_text(outputs[file.name])
 
+    async def issue_talosconfig(self) -> None:
+        """Write a talosconfig for a stack that has no outputs, because its first update has failed."""
+        await self.talos_stacks("access", "--role", "os:reader", "--out", str(self.talosconfig), "--force")
+
     def append_to_log(self, text: str) -> None:
         with self.log.open("a") as log:
             log.write(text)
 
     async def _run(
-        self, program: str, *arguments: str, check: bool = True, secret: bool = False, cwd: Path | None = None
+        self,
+        program: str,
+        *arguments: str,
+        check: bool = True,
+        secret: bool = False,
+        cwd: Path | None = None,
+        stdin: str = "",
     ) -> Result:
         """Run a command of the program. With ``secret``, its standard output goes to no log and no message."""
         command = shlex.join([program, *arguments])
@@ -150,11 +193,13 @@ class Project:
             *arguments,
             cwd=cwd or self.root,
             env=self._environment(),
-            stdin=asyncio.subprocess.DEVNULL,
+            stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
             limit=1 << 24,
         )
+        process.stdin.write(stdin.encode())
+        process.stdin.close()
         # Shielded: after Ctrl-C, Pulumi needs its pipes until it has written the state.
         reading = asyncio.gather(self._read(process.stdout, log=not secret), self._read(process.stderr, log=True))
         try:

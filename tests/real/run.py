@@ -1,7 +1,7 @@
 """The context that every step gets."""
 
 from collections import Counter
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -30,3 +30,10 @@ class Run:
                 self.project.append_to_log(f"{count} probes of {server} failed: {error}\n")
         expect_one_down_at_most(results)
         return describe_outages(results)
+
+
+Step = Callable[[Run], Awaitable[str]]
+
+
+def name_steps(*steps: Step) -> dict[str, Step]:
+    return {step.__name__.replace("_", "-"): step for step in steps}

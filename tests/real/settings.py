@@ -1,7 +1,7 @@
 """Read and validate the ``REAL_*`` variables. No variable that names a machine has a default."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
@@ -13,6 +13,7 @@ from talos_stacks.releases.compatibility import kubernetes_upgrade_path_error, u
 from talos_stacks.releases.versions import read_version
 from talos_stacks.topology import TopologyError, load
 from tests.checkout import ROOT
+from tests.real.proxmox import variables as proxmox
 from tests.versions import KUBERNETES, PREVIOUS_KUBERNETES, TALOS
 
 CONTROL_PLANES = ("real-controlplane-01", "real-controlplane-02", "real-controlplane-03")
@@ -44,6 +45,7 @@ _STACK_FILE_PATHS = {
     "REAL_ENDPOINT": ("endpoint",),
     "REAL_TALOS": ("versions", "talos"),
     "REAL_KUBERNETES": ("versions", "kubernetes"),
+    **proxmox.STACK_FILE_PATHS,
 }
 _UPGRADES = (
     ("REAL_KUBERNETES_UPGRADE", "REAL_KUBERNETES", kubernetes_upgrade_path_error),
@@ -61,7 +63,7 @@ class SettingsError(Exception):
 @dataclass(frozen=True)
 class Settings:
     cluster: dict[str, Any]
-    """The cluster of the first stack file."""
+    """The cluster with all its nodes, before any upgrade."""
     kubernetes_upgrade: str
     talos_upgrade: str
     """Empty if the machines cannot upgrade Talos."""
@@ -76,6 +78,18 @@ class Settings:
     steps: tuple[str, ...]
     recordings: Path | None
     confirmed: bool
+    proxmox_token: str = field(repr=False)
+
+    @property
+    def is_on_proxmox(self) -> bool:
+        return self.cluster["platform"]["kind"] == "proxmox"
+
+    @property
+    def first_cluster(self) -> dict[str, Any]:
+        """The cluster of the first stack file. On Proxmox VE, a later step adds the worker."""
+        if self.is_on_proxmox:
+            return {**self.cluster, "nodes": self.cluster["nodes"][:-1]}
+        return self.cluster
 
     @property
     def addresses(self) -> dict[str, str]:
@@ -90,6 +104,9 @@ def read_settings(environment: Mapping[str, str], steps: Sequence[str]) -> Setti
     """Return the settings without contacting a machine. Raises SettingsError with every error."""
     values = {name: value.strip() for name, value in environment.items() if name.startswith("REAL_") and value.strip()}
     errors = [*_name_errors(values), *_option_errors(values, steps)]
+    if proxmox.is_for_proxmox(values):
+        values = {name: value for name, value in values.items() if name not in proxmox.INAPPLICABLE}
+    token = proxmox.read_token(values, errors)
     cluster = _cluster(values, errors)
     errors += _topology_errors(cluster, values, reported={error.partition(":")[0] for error in errors})
     errors += _upgrade_errors(cluster, values)
@@ -100,7 +117,7 @@ def read_settings(environment: Mapping[str, str], steps: Sequence[str]) -> Setti
     paths = {name: Path(values[name]).resolve() for name in ("REAL_PATCHES", "REAL_RECORD") if name in values}
     return Settings(
         cluster=cluster,
-        kubernetes_upgrade=values["REAL_KUBERNETES_UPGRADE"],
+        kubernetes_upgrade=values.get("REAL_KUBERNETES_UPGRADE", ""),
         talos_upgrade=values.get("REAL_TALOS_UPGRADE", ""),
         patches=paths.get("REAL_PATCHES"),
         fake_plugin=values.get("REAL_PLUGIN") == "fake",
@@ -111,16 +128,23 @@ def read_settings(environment: Mapping[str, str], steps: Sequence[str]) -> Setti
         steps=tuple(steps[first : last + 1]),
         recordings=paths.get("REAL_RECORD"),
         confirmed="REAL_ERASE" in values,
+        proxmox_token=token,
     )
 
 
 def _name_errors(values: Mapping[str, str]) -> Iterator[str]:
-    known = (*REQUIRED, *OPTIONAL)
+    known = (*REQUIRED, *OPTIONAL, *proxmox.REQUIRED, *proxmox.OPTIONAL)
+    is_for_proxmox = proxmox.is_for_proxmox(values)
     for name in values:
+        if is_for_proxmox and name in proxmox.INAPPLICABLE:
+            yield f"{name}: has no effect on Proxmox VE; leave it unset"
         # Other programs use the prefix too (REAL_USER), so only a close match is an error.
-        if name not in known and (meant := nearest(name, known, cutoff=0.9)):
+        cutoff = 0.6 if name.startswith("REAL_PROXMOX") else 0.9
+        if name == "REAL_PROXMOX_TOKEN":
+            yield f"{name}: other programs could read the token; put it into a file, and set {name}_FILE"
+        elif name not in known and (meant := nearest(name, known, cutoff=cutoff)):
             yield f"{name}: unknown variable; did you mean {meant}?"
-    for name, content in REQUIRED.items():
+    for name, content in (proxmox.REQUIRED if is_for_proxmox else REQUIRED).items():
         if name not in values:
             yield f"{name}: missing; set it to {content}"
     if not {"REAL_VIP", "REAL_ENDPOINT"} & values.keys():
@@ -162,17 +186,25 @@ def _unused_address_errors(cluster: Mapping[str, Any], values: Mapping[str, str]
 def _cluster(values: Mapping[str, str], errors: list[str]) -> dict[str, Any]:
     """Build the cluster of the stack file from the variables that are set, and add to ``errors``."""
     cluster = _extra_keys(values, errors)
-    cluster |= {"name": "real", "secrets": {"generate": True}, "platform": {"kind": "bare-metal"}}
+    cluster |= {"name": "real", "secrets": {"generate": True}}
+    if proxmox.is_for_proxmox(values):
+        cluster["platform"] = {**cluster.get("platform", {}), "kind": "proxmox"}
+        cluster.setdefault("images", {"default": {"extensions": ["siderolabs/qemu-guest-agent"]}})
+        machines = proxmox.read_vms(values, errors)
+    else:
+        cluster["platform"] = {"kind": "bare-metal"}
+        machines = [{"installDisk": disk} for disk in _install_disks(values, errors)]
     for name, path in _STACK_FILE_PATHS.items():
         section = cluster.setdefault(path[0], {}) if path[1:] else cluster
         if name in values:
             section[path[-1]] = values[name]
     if talos := read_version(values.get("REAL_TALOS")):
         cluster["versions"].setdefault("contract", str(talos.contract))
-    addresses = [*_control_planes(values, errors), values.get("REAL_WORKER")]
+    control_planes = CONTROL_PLANES[: len(machines) - 1]
+    addresses = [*_control_planes(values, len(control_planes), errors), values.get("REAL_WORKER")]
     cluster["nodes"] = [
-        {"name": name, "role": "worker" if name == WORKER else "controlplane", "address": address, "installDisk": disk}
-        for name, address, disk in zip(NODES, addresses, _install_disks(values, errors), strict=True)
+        {"name": name, "role": "worker" if name == WORKER else "controlplane", "address": address, **machine}
+        for name, address, machine in zip((*control_planes, WORKER), addresses, machines, strict=True)
     ]
     return cluster
 
@@ -184,20 +216,24 @@ def _extra_keys(values: Mapping[str, str], errors: list[str]) -> dict[str, Any]:
         keys = yaml.safe_load(Path(values["REAL_CLUSTER"]).read_text())
     except (OSError, ValueError, yaml.YAMLError):
         keys = None
-    if isinstance(keys, dict) and all(isinstance(keys.get(key, {}), dict) for key in ("network", "versions")):
+    sections = ("network", "platform", "versions")
+    if isinstance(keys, dict) and all(isinstance(keys.get(key, {}), dict) for key in sections):
         return keys
     errors.append(f'REAL_CLUSTER: cannot read "{values["REAL_CLUSTER"]}"; name a YAML file with keys of a cluster')
     return {}
 
 
-def _control_planes(values: Mapping[str, str], errors: list[str]) -> Sequence[str | None]:
+def _control_planes(values: Mapping[str, str], count: int, errors: list[str]) -> Sequence[str | None]:
     addresses = values.get("REAL_CONTROL_PLANES", "").replace(",", " ").split()
-    if len(addresses) == len(CONTROL_PLANES):
+    if len(addresses) == count:
         return addresses
     if "REAL_CONTROL_PLANES" in values:
         given = values["REAL_CONTROL_PLANES"]
-        errors.append(f'REAL_CONTROL_PLANES: "{given}" is not three addresses; list three, separated by commas')
-    return [None] * len(CONTROL_PLANES)
+        problem = "is not three addresses; list three, separated by commas"
+        if count == 1:
+            problem = "is not one address; on Proxmox VE, the cluster has one control plane node"
+        errors.append(f'REAL_CONTROL_PLANES: "{given}" {problem}')
+    return [None] * count
 
 
 def _install_disks(values: Mapping[str, str], errors: list[str]) -> list[Any]:
@@ -225,17 +261,19 @@ def _findings(cluster: Mapping[str, Any]) -> Sequence[Finding]:
 def _topology_errors(cluster: Mapping[str, Any], values: Mapping[str, str], reported: set[str]) -> Iterator[str]:
     """Report the program's own findings under the variable that caused each."""
     for finding in _findings(cluster):
-        variable = _variable_of(finding, values)
+        variable = _variable_of(finding, cluster, values)
         if variable not in reported:
             yield f"{variable}: {finding}"
 
 
-def _variable_of(finding: Finding, values: Mapping[str, str]) -> str:
+def _variable_of(finding: Finding, cluster: Mapping[str, Any], values: Mapping[str, str]) -> str:
     match finding.location.path:
         case ("nodes", _, "installDisk", *_):
             return "REAL_INSTALL_DISK"
+        case ("nodes", _, "vmId"):
+            return "REAL_PROXMOX_VM_IDS"
         case ("nodes", index, *_):
-            return "REAL_WORKER" if index == NODES.index(WORKER) else "REAL_CONTROL_PLANES"
+            return "REAL_WORKER" if cluster["nodes"][index]["name"] == WORKER else "REAL_CONTROL_PLANES"
         case ("versions", "contract") if not read_version(values.get("REAL_TALOS")):
             return "REAL_TALOS"
         case ("endpoint",) if "REAL_ENDPOINT" not in values:

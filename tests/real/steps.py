@@ -2,7 +2,6 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
 from dataclasses import replace
 from ipaddress import ip_network
@@ -17,7 +16,7 @@ from tests.real.availability import describe_outages, probing
 from tests.real.disks import failed_volume, wrong_install_disk
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.recording import record_healthy, record_new_machine, record_quorum_lost
-from tests.real.run import Run
+from tests.real.run import Run, name_steps
 from tests.real.settings import CONTROL_PLANES, NODES, RETIRED, SURVIVOR, WIPED, WORKER, Settings
 from tests.real.single_sign_on import end_single_sign_on, single_sign_on
 from tests.real.workload import budget_until_cordon, web_service
@@ -84,7 +83,7 @@ async def first_up(run: Run) -> str:
     await run.project.up()
     await run.project.save_credentials()
     await run.cluster.wait_until_healthy()
-    await _expect_talos(run, run.settings.cluster["versions"]["talos"])
+    await run.cluster.expect_talos(run.settings.cluster["versions"]["talos"])
     return "3 etcd voters, 3 API servers and 4 Nodes are ready"
 
 
@@ -365,7 +364,7 @@ async def upgrade_talos(run: Run) -> str:
     is_worker_upgraded = (await run.cluster.query(Client.version, [WORKER]))[WORKER].tag == version
     async with nullcontext() if is_worker_upgraded else budget_until_cordon(run):
         outages = await run.with_probes(run.project.up())
-    await _expect_talos(run, version)
+    await run.cluster.expect_talos(version)
     await run.cluster.wait_until_healthy()
     return f"{version}; {outages}"
 
@@ -380,12 +379,6 @@ async def _enable_backup(run: Run) -> None:
     recipient = (await run.project.talos_stacks("etcd", "key")).stdout.strip()
     with run.project.edit() as cluster:
         cluster["backup"] = {"recipients": [recipient], "to": _BACKUPS}
-
-
-async def _expect_talos(run: Run, version: str) -> None:
-    expected = run.settings.cluster.get("images", {}).get("default", {}).get("tag", version)
-    tags = {node: running.tag for node, running in (await run.cluster.query(Client.version)).items()}
-    expect_equal(tags, dict.fromkeys(NODES, expected), "Talos versions")
 
 
 async def _reconfigured(run: Run, before: dict[str, str]) -> list[str]:
@@ -408,24 +401,21 @@ def _unique_number() -> int:
 
 def skip_reason(step: str, settings: Settings) -> str:
     """Return why a step does not run with these settings, or an empty string."""
-    if STEPS[step] is upgrade_talos and not settings.talos_upgrade:
+    if step == "upgrade-talos" and not settings.talos_upgrade:
         return "REAL_TALOS_UPGRADE is not set"
-    if STEPS[step] is bad_route and not settings.unused_address:
+    if step == "bad-route" and not settings.unused_address:
         return "REAL_UNUSED_ADDRESS is not set"
-    if STEPS[step] in (single_sign_on, end_single_sign_on) and not find_program("kubectl"):
+    if step in ("single-sign-on", "end-single-sign-on") and not find_program("kubectl"):
         return "kubectl is not on PATH"
     if step.startswith("record-") and not settings.recordings:
         return "REAL_RECORD is not set"
     return ""
 
 
-STEPS: dict[str, Callable[[Run], Awaitable[str]]] = {
-    step.__name__.replace("_", "-"): step
-    for step in (
-        *(wrong_install_disk, first_up, second_up, record_healthy, patch, failed_volume),
-        *(good_flag, bad_flag, config_reboot, bad_route, upgrade_kubernetes, status),
-        *(snapshot, lose_quorum, record_quorum_lost, restore),
-        *(single_sign_on, rotate_talos_ca, rotate_kubernetes_ca, rotate_token, end_single_sign_on),
-        *(retire, enable_firewall, rejoin, upgrade_talos, destroy, record_new_machine),
-    )
-}
+STEPS = name_steps(
+    *(wrong_install_disk, first_up, second_up, record_healthy, patch, failed_volume),
+    *(good_flag, bad_flag, config_reboot, bad_route, upgrade_kubernetes, status),
+    *(snapshot, lose_quorum, record_quorum_lost, restore),
+    *(single_sign_on, rotate_talos_ca, rotate_kubernetes_ca, rotate_token, end_single_sign_on),
+    *(retire, enable_firewall, rejoin, upgrade_talos, destroy, record_new_machine),
+)

@@ -114,9 +114,7 @@ def test_folder_with_other_files_is_rejected(tmp_path):
 
 
 def test_work_folder_of_other_machines_is_rejected(tmp_path):
-    (tmp_path / "project").mkdir()
-    stack_file = {"config": {"talos-stacks:cluster": settings().cluster}}
-    (tmp_path / "project/Pulumi.real.yaml").write_text(yaml.safe_dump(stack_file))
+    (tmp_path / "machines.txt").write_text("203.0.113.11, 203.0.113.12, 203.0.113.13, 203.0.113.21")
     assert list(Project(settings(REAL_FOLDER=str(tmp_path))).errors()) == []
     (error,) = Project(settings(REAL_FOLDER=str(tmp_path), REAL_WORKER="203.0.113.22")).errors()
     assert "belongs to a run on 203.0.113.11" in error

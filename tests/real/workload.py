@@ -1,4 +1,4 @@
-"""Workloads that exist for the length of a step: a web service with a client, and a pod that an operator protects."""
+"""The workloads: a web service with a client, a pod that an operator protects, and a lasting pod on each node."""
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -23,6 +23,7 @@ _REQUEST_TIMEOUT = 2.0
 _TOLERATED_SHARE = 0.01
 _WEB, _STORE = "life-cycle-web", "life-cycle-store"
 _HOSTNAME = "kubernetes.io/hostname"
+_TOLERATIONS = [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}]
 _COLLECTIONS = {
     "Deployment": "/apis/apps/v1/namespaces/default/deployments",
     "PodDisruptionBudget": "/apis/policy/v1/namespaces/default/poddisruptionbudgets",
@@ -64,6 +65,69 @@ async def _is_served(client: httpx.AsyncClient, url: httpx.URL) -> bool:
         return False
 
 
+async def _expect_served(client: httpx.AsyncClient, urls: Sequence[httpx.URL]) -> None:
+    for url in urls:
+        expect(await _is_served(client, url), f"{url} does not answer; open it, or set REAL_WORKLOAD=pods")
+
+
+def _service_urls(cluster: Cluster, nodes: Sequence[str]) -> list[httpx.URL]:
+    return [httpx.URL(scheme="http", host=cluster.addresses[node], port=NODE_PORT) for node in nodes]
+
+
+async def keep_pods_running(run: Run, nodes: Sequence[str]) -> str:
+    """Give each node a web server unless it has one, wait until all are ready, and describe them. They stay.
+
+    The Service leads to the last node's pod, so a request through another node crosses the pod network.
+    """
+    cluster = run.cluster
+    if run.settings.workload == "none":
+        return "no pods"
+    for node in nodes:
+        placement = {"nodeSelector": {_HOSTNAME: node}, "tolerations": _TOLERATIONS}
+        await _apply(cluster, _deployment(_app_on(node), 1, placement))
+
+    async def check() -> None:
+        for node in nodes:
+            ready = [_is_ready(pod) for pod in await _pods(cluster, _app_on(node))]
+            expect(ready == [True], f"{node} does not have one ready pod with the image {IMAGE}")
+
+    await eventually(check, cluster.timeout)
+    if run.settings.workload == "pods":
+        return "each node runs its pod"
+    await _apply(cluster, _service(_app_on(nodes[-1])))
+    async with httpx.AsyncClient(timeout=_REQUEST_TIMEOUT, trust_env=False) as client:
+        await eventually(lambda: _expect_served(client, _service_urls(cluster, nodes)), cluster.timeout)
+    return "each node runs its pod and serves the Service"
+
+
+@asynccontextmanager
+async def unchanged_pod(run: Run, node: str) -> AsyncIterator[None]:
+    """Fail if the pod that ``keep_pods_running`` gave a node is replaced or restarted during the block."""
+    if run.settings.workload == "none":
+        yield
+        return
+
+    async def read_restarts() -> dict[str, int]:
+        pods = await _pods(run.cluster, _app_on(node))
+        return {pod["metadata"]["name"]: _count_restarts(pod) for pod in pods}
+
+    before = await read_restarts()
+    yield
+    expect_equal(await read_restarts(), before, f"pods on {node}, with their restarts")
+
+
+def _app_on(node: str) -> str:
+    return f"life-cycle-{node}"
+
+
+def _is_ready(pod: Object) -> bool:
+    return any(item["type"] == "Ready" and item["status"] == "True" for item in pod["status"].get("conditions", ()))
+
+
+def _count_restarts(pod: Object) -> int:
+    return sum(container["restartCount"] for container in pod["status"].get("containerStatuses", ()))
+
+
 @asynccontextmanager
 async def web_service(run: Run) -> AsyncIterator[Requests]:
     """Run two web servers on different nodes, and request a page through the control planes during the block."""
@@ -73,22 +137,16 @@ async def web_service(run: Run) -> AsyncIterator[Requests]:
         return
     apart = {"topologyKey": _HOSTNAME, "labelSelector": _selector(_WEB)}
     placement = {
-        "tolerations": [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists"}],
+        "tolerations": _TOLERATIONS,
         "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}},
     }
-    service = {"type": "NodePort", "selector": {"app": _WEB}, "ports": [{"port": _PORT, "nodePort": NODE_PORT}]}
-    urls = [httpx.URL(scheme="http", host=cluster.addresses[node], port=NODE_PORT) for node in CONTROL_PLANES]
+    urls = _service_urls(cluster, CONTROL_PLANES)
     async with (
-        _applied(cluster, _object("v1", "Service", _WEB, service)),
+        _applied(cluster, _service(_WEB)),
         _protected_pods(cluster, _WEB, 2, placement),
         httpx.AsyncClient(timeout=_REQUEST_TIMEOUT, trust_env=False) as client,
     ):
-
-        async def check() -> None:
-            for url in urls:
-                expect(await _is_served(client, url), f"{url} does not answer; open it, or set REAL_WORKLOAD=pods")
-
-        await eventually(check, cluster.timeout)
+        await eventually(lambda: _expect_served(client, urls), cluster.timeout)
         sending = asyncio.create_task(repeat(lambda: requests.send(client, urls), INTERVAL, stop.is_set))
         try:
             yield requests
@@ -129,9 +187,15 @@ async def _release_after_cordon(cluster: Cluster) -> set[str]:
 
 
 async def _pod_uids(cluster: Cluster, name: str) -> set[str]:
+    return {pod["metadata"]["uid"] for pod in await _pods(cluster, name)}
+
+
+async def _pods(cluster: Cluster, name: str) -> list[Object]:
+    """Return a Deployment's pods, without those that are being deleted or that a node's shutdown has ended."""
     async with cluster.kubernetes() as client:
         pods = (await client.get("/api/v1/namespaces/default/pods", labelSelector=f"app={name}"))["items"]
-    return {pod["metadata"]["uid"] for pod in pods if "deletionTimestamp" not in pod["metadata"]}
+    remaining = [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
+    return [pod for pod in remaining if pod["status"].get("phase") not in ("Succeeded", "Failed")]
 
 
 @asynccontextmanager
@@ -151,10 +215,14 @@ async def _protected_pods(cluster: Cluster, name: str, replicas: int, placement:
 @asynccontextmanager
 async def _applied(cluster: Cluster, item: Object) -> AsyncIterator[None]:
     """Keep an object during the block. After a failure it stays, like the rest of the cluster."""
-    async with cluster.kubernetes() as client:
-        await client.apply(_path(item), item, "test-real")
+    await _apply(cluster, item)
     yield
     await eventually(lambda: _delete(cluster, item), cluster.timeout)
+
+
+async def _apply(cluster: Cluster, item: Object) -> None:
+    async with cluster.kubernetes() as client:
+        await client.apply(_path(item), item, "test-real")
 
 
 async def _delete(cluster: Cluster, item: Object) -> None:
@@ -175,6 +243,11 @@ def _deployment(name: str, replicas: int, placement: Object) -> Object:
     template = {"metadata": {"labels": {"app": name}}, "spec": pod}
     spec = {"replicas": replicas, "selector": _selector(name), "template": template}
     return _object("apps/v1", "Deployment", name, spec)
+
+
+def _service(app: str) -> Object:
+    spec = {"type": "NodePort", "selector": {"app": app}, "ports": [{"port": _PORT, "nodePort": NODE_PORT}]}
+    return _object("v1", "Service", _WEB, spec)
 
 
 def _budget(name: str) -> Object:
