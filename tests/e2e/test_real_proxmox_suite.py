@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 import yaml
@@ -165,13 +166,16 @@ def test_interrupted_run_resumes_and_cleans_up_beside_another_cluster(shared_hos
 @pytest.mark.timeout(1800)
 def test_every_step_runs_with_pods_and_leaves_nothing(host_with_pods):
     lab, steps = host_with_pods, list(STEPS)
-    # A simulated machine keeps the memory that it was created with, and the step must notice that.
-    result = run_suite(lab, REAL_WORKLOAD="pods")
-    assert re.findall(r"^passed +(\S+)", result.stdout, re.MULTILINE) == steps[:2], result.stdout
-    assert result.returncode == 1 and "the VM has 3072 MiB, and Talos sees 2048 MiB" in result.stdout
-
+    run = partial(run_suite, lab, REAL_WORKLOAD="service")
     with node_ports(lab):
-        assert passed_steps(run_suite(lab, REAL_WORKLOAD="service", REAL_FROM="grow-disk")) == steps[3:]
+        # A simulated machine keeps the memory that it was created with. So change-memory must fail at first, and can
+        # pass only once the worker has been replaced.
+        result = run()
+        assert re.findall(r"^passed +(\S+)", result.stdout, re.MULTILINE) == steps[:2], result.stdout
+        assert result.returncode == 1 and "the VM has 3072 MiB, and Talos sees 2048 MiB" in result.stdout
+        assert passed_steps(run(REAL_FROM="grow-disk", REAL_UNTIL="replace-worker")) == steps[3:6]
+        assert passed_steps(run(REAL_FROM="change-memory", REAL_UNTIL="change-memory")) == ["change-memory"]
+    assert passed_steps(run(REAL_FROM="destroy-first-cluster", REAL_WORKLOAD="pods")) == steps[6:]
     assert not any(host_state(lab).values()) and lab.machines() == {}
     assert lab.journal("violation") == []
     files = [file for file in work_folder(lab).rglob("*") if file.is_file()]
