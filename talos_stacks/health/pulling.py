@@ -41,6 +41,8 @@ _WRAPPERS = re.compile(
 _URL_QUERY = re.compile(r"\?[^\s\"]+")
 """The URL of a layer may be signed."""
 _RETRYING = "retrying error: "
+_CANCELED = "context canceled"
+"""Talos logs this as an error when it restarts a service during its pull, as the bootstrap does with etcd."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -98,6 +100,8 @@ def logged_error(dmesg: str, image: str, *, has_start: bool = True) -> str:
     download = re.compile(rf"pulling image \S*{name}: (?:downloading|extracting)")
     error = request_error = ""
     for line in dmesg.splitlines():
+        if line.endswith(_CANCELED):
+            continue
         if match := own_error.search(line):
             error = match[1]
         elif match := failed_request.search(line):

@@ -63,6 +63,9 @@ class Machine:
     version: str = VERSION
     schematic: str = ""
     images: set[str] = field(default_factory=set)
+    lacks_images: tuple[str, ...] = ()
+    """The services whose images it has not pulled by itself."""
+    kernel_log: list[str] = field(default_factory=list)
     installed: str = ""
     """The installer image whose version the next boot runs."""
     installer_exit_code: int = 0
@@ -191,8 +194,7 @@ class Machine:
 
     @property
     def service_images(self):
-        """The simulator has the tests of their pulls. Here they are always present."""
-        return {self.image_of(KUBELET.name), self.image_of("etcd")}
+        return {self.image_of(name) for name in (KUBELET.name, "etcd") if name not in self.lacks_images}
 
     def join_etcd(self):
         self.member = self.cluster.etcd.add(self.hostname, self.address)

@@ -173,7 +173,7 @@ def _restart_service(machine, request):
 QUERIES = {
     "Containers": _containers,
     "Disks": _disks,
-    "Dmesg": lambda *_: [],
+    "Dmesg": lambda machine, _: [{"bytes": f"{line}\n".encode()} for line in machine.kernel_log],
     "Hostname": lambda machine, _: {"hostname": machine.hostname},
     "ImageList": lambda machine, _: [{"name": image} for image in sorted({*machine.images, *machine.service_images})],
     "ImagePull": lambda machine, request: _pull_image(machine, request.reference),

@@ -66,6 +66,25 @@ async def test_transient_error_ends_with_exactly_one_bootstrap(new_cluster, code
     assert new_cluster.changes == [f"Bootstrap {FIRST}"]
 
 
+async def test_accepted_bootstrap_counts_only_once_etcd_has_a_member(new_cluster):
+    new_cluster.after("Bootstrap", lambda: setattr(new_cluster[FIRST], "member", None))
+    with pytest.raises(NotReady, match="etcd to have a member"):
+        await bootstrap(new_cluster)
+    assert new_cluster.changes == [f"Bootstrap {FIRST}"]
+
+
+async def test_bootstrap_that_a_reboot_has_lost_is_repeated(new_cluster):
+    def lose():
+        new_cluster[FIRST].member = None
+        new_cluster.etcd.members.clear()
+        new_cluster[FIRST].go_down()
+
+    new_cluster.after("Bootstrap", lose)
+    await bootstrap(new_cluster)
+    assert new_cluster.changes == [f"Bootstrap {FIRST}"] * 2
+    assert new_cluster[FIRST].member
+
+
 async def test_other_error_is_not_recorded_as_a_bootstrap(new_cluster):
     new_cluster.fail("Bootstrap", RpcError(Code.PERMISSION_DENIED))
     with pytest.raises(TalosError):
