@@ -199,7 +199,7 @@ class BringUp(pulumi.ComponentResource):
             {
                 **STOP_FOR_EARLIER_RELEASES,
                 CONTRACT: str(topology.versions.contract),
-                "bootstrap": bootstrap_id,
+                "bootstrap": MIGRATED if deployed.is_migrated else bootstrap_id,  # known even if an apply fails
                 **({} if is_new is False else {IS_NEW: is_new}),
                 "recoverFrom": args.recovery.source if args.recovery else "",
                 "importFrom": topology.secrets.import_from or "",
@@ -279,11 +279,17 @@ class BringUp(pulumi.ComponentResource):
                 _merge_hooks(self._arrival_hooks, self._endpoints.replacement_hooks), args.rollout.release_gates
             ),
         )
-        repeat = node.name in self._deployed.ahead.releases
-        release = Release(
-            args.topology, provisioned, args.schematics[node.name], control_planes, options, repeat=repeat
+        deployed, topology = self._deployed, args.topology
+        may_run = deployed.has_cluster(topology) or deployed.is_import(topology)
+        self._registry.releases[node.name] = Release(
+            topology,
+            provisioned,
+            args.schematics[node.name],
+            control_planes,
+            options,
+            repeat=node.name in deployed.ahead.releases,
+            is_before_bootstrap=node.name in deployed.releases and not may_run,
         )
-        self._registry.releases[node.name] = release
 
     def _add_apply(self, node: Node) -> machine.ConfigurationApply:
         args = self._args

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machineconfig.network_changes import network_changes
 from talos_stacks.pulumi_cli.invocation import is_partial_update
-from talos_stacks.releases.versions import image_version
+from talos_stacks.releases.versions import Contract, image_version
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
@@ -27,15 +27,17 @@ class UpgradeRepair(RolloutPart):
         super().__init__(context)
         self._pairs = pairs
         self._probe = pairs.gates.probe
+        self._is_first_update = self._state.kubeconfig is None and not self._state.is_import(self._topology)
 
     async def run(self) -> None:
         """Correct one node after another, until one stays unhealthy. The upgrade's own gates then decide."""
-        if not self._state.begun.is_unfinished or is_partial_update(pulumi.get_stack()):
+        if not (self._state.begun.is_unfinished or self._is_first_update) or is_partial_update(pulumi.get_stack()):
             return
         try:
             control_planes = await self._find_unhealthy(self._topology.controlplanes)
-            if len(control_planes) == 1:  # A change stops at the first. If more are unhealthy, the cause is elsewhere.
-                await self._correct(control_planes[0])
+            # A later change stops at the first. If more are unhealthy then, the cause is elsewhere.
+            for node in control_planes if len(control_planes) == 1 or self._is_first_update else ():
+                await self._correct(node)
             for worker in await self._find_unhealthy(self._topology.workers):
                 await self._correct(worker)
         except (NotReady, TalosError) as error:
@@ -71,12 +73,16 @@ class UpgradeRepair(RolloutPart):
     def _find_image_correction(self, node: Node, running: str, desired: str) -> dict[str, str]:
         """Return the desired image of the component at which a Kubernetes upgrade has stopped on this node.
 
-        Another minor version must wait for the preflight, and for the order of the upgrade.
+        After a first update, any image may be the wrong one. Another minor version must wait for the preflight, and for
+        the order of the upgrade.
         """
-        changed = self._state.ahead.components.get(node.name, ())
-        names = [component.name for component in COMPONENTS if component.name in changed and component is not PROXY]
-        if not names:
-            return {}
-        old, new = (kubernetes_images(config).get(names[-1], "") for config in (running, desired))
-        minors = {version and version.contract for version in map(image_version, (old, new))}
-        return {names[-1]: new} if new and len(minors) == 1 else {}
+        names = [component.name for component in COMPONENTS if component is not PROXY]
+        if not self._is_first_update:
+            names = [name for name in names if name in self._state.ahead.components.get(node.name, ())][-1:]
+        old, new = kubernetes_images(running), kubernetes_images(desired)
+        return {name: new[name] for name in names if name in new and _minor(old.get(name, "")) == _minor(new[name])}
+
+
+def _minor(image: str) -> Contract | None:
+    version = image_version(image)
+    return version.contract if version else None

@@ -9,6 +9,8 @@ from talos_stacks.pulumi_state.release import stored_releases
 
 MIGRATED = "kubeadm"
 """The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
+_UNKNOWN = "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
+"""What ``--continue-on-error`` stores for an output that comes from a resource that has failed."""
 CONTRACT = "configContract"
 """The output of ``BringUp`` with the Talos version contract. Releases before 0.8.0 had it in ``contract``."""
 IS_NEW = "isNew"
@@ -78,6 +80,7 @@ class DeployedCluster:
         is_marked = (platform or state).outputs(tokens.MACHINE_SECRETS).get(IS_IMPORTED) is True
         left = frozenset(name for name, item in memberships.items() if item.is_pending_replacement)
         rejoining = _rejoining_nodes(state)
+        is_recorded = facts.get("bootstrap", _UNKNOWN) != _UNKNOWN or state.only(tokens.KUBECONFIG) is not None
         return cls(
             applied_nodes=frozenset(state.recorded(tokens.CONFIGURATION_APPLY)),
             memberships=frozenset(memberships),
@@ -86,7 +89,7 @@ class DeployedCluster:
             reset_nodes=frozenset(name for name, item in memberships.items() if item.outputs.get("stage")),
             machines=frozenset(machines),
             protected_machines=frozenset(name for name, machine in machines.items() if machine.is_protected),
-            is_bootstrapped="bootstrap" in facts or any(item.type == tokens.BOOTSTRAP for item in state),
+            is_bootstrapped=is_recorded or any(item.type == tokens.BOOTSTRAP for item in state),
             is_new=facts.get(IS_NEW) is True,
             is_migrated=facts.get("bootstrap") == MIGRATED,
             bootstrap_address=(bootstrap.input("node") or "") if bootstrap else "",

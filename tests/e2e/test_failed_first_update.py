@@ -92,7 +92,7 @@ def test_each_correction_takes_the_update_to_its_next_stage(rehearsal, kind, reb
     fails_with(rehearsal, r"cannot pull registry.k8s.io/etcd:.*mirror.invalid.*no such host; set network.nameservers")
     assert "Bootstrap bootstrap" in rehearsal.steps()
     correct("all/70-mirror.yaml")
-    fails_with(rehearsal, "kube-apiserver has exited; its last error: .*unknown flag")
+    assert "kube-apiserver has exited; its last error: Error: unknown flag" in rehearsal.up(fails=True)
     correct("controlplane/71-flag.yaml", waivers=[])
     assert f"{WORKER} (10.30.0.121): waited" in fails_with(rehearsal, "cannot pull ghcr.io/siderolabs/kubelet")
     correct("worker/72-mirror.yaml")
@@ -144,24 +144,38 @@ def test_mirror_repairs_services_that_have_given_up(rehearsal):
 
 
 @pytest.mark.exhaustive
-def test_image_of_a_static_pod_is_named_and_corrected(rehearsal):
-    image = f"registry.k8s.io/kube-apiserver:{UNRELEASED}"
+@pytest.mark.parametrize("control_planes", [1, 3])
+def test_image_of_a_static_pod_is_named_and_corrected(rehearsal, control_planes):
+    image = f"registry.example.net/kube-apiserver:{DEFAULT['kubernetes']}"
+    rehearsal.patch("all/70-mirror.yaml", dead_mirror("registry.example.net"))
     rehearsal.patch("controlplane/70-image.yaml", document("KubeAPIServerConfig", image=image))
-    start(rehearsal)
-    fails_with(rehearsal, f"cannot pull {image}: not found")
+    start(rehearsal, control_planes=control_planes)
+    fails_with(rehearsal, f"cannot pull {image}: .*no such host")
     remove_patch(rehearsal, "controlplane/70-image.yaml")
     assert_finishes(rehearsal)
 
 
 @pytest.mark.exhaustive
+@pytest.mark.parametrize("versions", [DEFAULT, CONTRACT_1_13], ids=["unattended", "install sequence"])
+def test_talos_version_without_an_installer_is_named_and_corrected(rehearsal, versions):
+    start(rehearsal, versions=versions | {"talos": f"{versions['talos'].rpartition('.')[0]}.95"})
+    fails_with(rehearsal, "installer.*not found; correct versions.talos")
+    rehearsal.topology["versions"] = dict(versions)
+    assert_finishes(rehearsal)
+
+
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", ["bare-metal", "proxmox"])
-def test_correction_may_also_change_the_talos_version(rehearsal, kind):
+def test_installed_nodes_get_another_talos_version_once_the_cluster_runs(rehearsal, kind):
     rehearsal.patch("all/70-mirror.yaml", dead_mirror("registry.k8s.io"))
     start(rehearsal, kind)
     fails_with(rehearsal, "cannot pull")
     remove_patch(rehearsal, "all/70-mirror.yaml")
     rehearsal.topology["versions"] = DEFAULT | {"talos": NEXT_TALOS_PATCH}
+    rehearsal.write()
+    assert "the next `up` upgrades it" in rehearsal.up()
     assert_finishes(rehearsal)
+    assert {machine["talos"] for machine in rehearsal.machines().values()} == {NEXT_TALOS_PATCH}
 
 
 @pytest.mark.exhaustive

@@ -3,6 +3,7 @@
 from dataclasses import FrozenInstanceError
 
 import pytest
+from pulumi.runtime import rpc
 from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
 
 from talos_stacks.cli.commands.doctor.platforms.base import Access
@@ -41,6 +42,12 @@ def test_bootstrap_outside_of_the_cluster_component_does_not_count():
     assert not DeployedCluster.of(StateIndex([entry(tokens.CLUSTER), entry(tokens.BOOTSTRAP)])).is_bootstrapped
     inside = [entry(tokens.CLUSTER), entry(tokens.CLUSTER, tokens.BOOTSTRAP)]
     assert DeployedCluster.of(StateIndex(inside)).is_bootstrapped
+
+
+@pytest.mark.parametrize(("recorded", "counts"), [("machine_bootstrap", True), (rpc.UNKNOWN, False)])
+def test_bootstrap_that_has_failed_with_continue_on_error_does_not_count(recorded, counts):
+    entry = {"urn": f"urn:pulumi:a::b::{tokens.BRING_UP}::c", "type": tokens.BRING_UP}
+    assert DeployedCluster.of(StateIndex([entry | {"outputs": {"bootstrap": recorded}}])).is_bootstrapped is counts
 
 
 def test_deployed_cluster_is_immutable():

@@ -232,8 +232,8 @@ class LeaseGate:
         """Accept a recent renewal, or else watch for the next: an API server may just have come back."""
         client = await reader.client_pool.client(machine)
         service = (await client.services()).get("kubelet")
-        if not (service and service.up):
-            return "its kubelet is not healthy"
+        if not (service and service.state == "Running"):  # A busy node misses single probes, so the Lease decides.
+            return "its kubelet does not run"
         heartbeat = await reader.heartbeat(machine)
         timeout = renewal_timeout(await client.machine_configuration())
         if heartbeat is None:

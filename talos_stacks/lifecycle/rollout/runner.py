@@ -284,11 +284,20 @@ class NodeRunner:
         async with shared_connections() if operation.has_restarted else nullcontext():
             await self._probe.wait_until_healthy(node)
             await (await self._probe.leases()).wait(node, has_restarted=operation.has_restarted, has_later_gates=True)
-            if operation.prior.was_ready:
+            if operation.prior.was_ready or await self._joins_ready_nodes(operation):
                 await self._probe.wait_until_ready(node)
             await self._effects.wait(node)
         if operation.prior.was_serving:
             await self._restore_workload(operation)  # before the next drain, and before a soak
+
+    async def _joins_ready_nodes(self, operation: NodeOperation) -> bool:
+        """Another ready node proves that the cluster has a CNI. A kubeadm migration has a stricter gate of its own."""
+        if not operation.is_joining or self._topology.migration:
+            return False
+        for other in self._topology.controlplanes:
+            if other != operation.node and await self._probe.is_ready(other):
+                return True
+        return False
 
     async def _acquire_slot(self, operation: NodeOperation) -> bool:
         check_quorum = None

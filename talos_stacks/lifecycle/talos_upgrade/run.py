@@ -9,7 +9,15 @@ from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, Talo
 from talos_stacks.clients.talos.errors import INTERRUPTED, redact
 from talos_stacks.clients.talos.models import InstallResult
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.polling import Report, WaitOptions, assume, label, report_heartbeats, retry_unknown
+from talos_stacks.health.polling import (
+    Report,
+    WaitOptions,
+    assume,
+    label,
+    report_heartbeats,
+    retry_unknown,
+    wait_for_api,
+)
 from talos_stacks.health.pulling import explain_failed_pull, registry_hint
 from talos_stacks.health.quorum import is_outage_accepted
 from talos_stacks.health.unmet import Unknown
@@ -46,7 +54,7 @@ async def upgrade_node(
 
     ``adopt`` means that the node is not in the Pulumi state yet, so it may be in maintenance mode. Its first config
     installs the target, unless Talos is already on its disk. In that case the node joins with the version and schematic
-    on its disk, which are returned. Otherwise the result is empty.
+    on its disk, which are returned. So does every node before the bootstrap. Otherwise the result is empty.
 
     ``in_shared_drain`` runs right before the reboot. After that reboot, it is the caller who uncordons the Node.
     """
@@ -95,6 +103,9 @@ class _Upgrade:
 
     async def run(self) -> Mapping[str, str]:
         """Take steps until there is nothing left to do."""
+        if self._release.is_before_bootstrap:
+            is_new = await wait_for_api(self._machine, self._client_pool.credentials, wait_options=self._wait_options)
+            return await self._installed_on_disk(is_configured=not is_new)
         while observed := await self._observer.observe():
             step = next_step(self._release, observed)
             if step is UpgradeStep.NOTHING:
@@ -106,12 +117,12 @@ class _Upgrade:
             await self._steps[step](observed)
         return await self._installed_on_disk()
 
-    async def _installed_on_disk(self) -> Mapping[str, str]:
-        """Return what a node in maintenance mode has on disk, if that is known and is not the target."""
+    async def _installed_on_disk(self, *, is_configured: bool = False) -> Mapping[str, str]:
+        """Return what a node that has yet to join has on disk, if that is known and is not the target."""
 
         async def query() -> dict[str, str] | Unknown:
             try:
-                client = await self._client_pool.anonymous(self._machine)
+                client = await (self._client() if is_configured else self._client_pool.anonymous(self._machine))
                 if not any(disk.system_disk for disk in await client.disks()):
                     return {}
                 return {"version": (await client.version()).tag, "schematic": await client.schematic()}

@@ -12,6 +12,7 @@ from talos_stacks.releases.versions import ImageRef, parse_tag, release_of
 
 UNFINISHED = "unfinished"
 """The output that a refresh sets if it finds the marker of an interrupted upgrade. The next update finishes it."""
+_BEFORE_BOOTSTRAP = "beforeBootstrap"
 _COMPARED = ("version", "schematic")
 """The target. A new address is no upgrade: for another machine, the Release is replaced with its Membership."""
 
@@ -24,6 +25,8 @@ class TalosInstallation(Outage):
     schematic: str = field(metadata=wire("schematic", str))
     image: str = field(metadata=wire("image", str))
     staged: bool = field(metadata=wire("staged", bool))
+    is_before_bootstrap: bool = field(default=False, metadata=wire(_BEFORE_BOOTSTRAP, bool, optional=True))
+    """A first update has failed before the bootstrap. An upgrade must wait for the cluster, which it checks."""
 
     def is_met_by(self, version: str, schematic: str) -> bool:
         """Return whether a node with this version and schematic needs no upgrade."""
@@ -54,4 +57,6 @@ def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
 
 def path_error(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> str:
     """Return why the stored version cannot be upgraded to the target, or an empty string."""
+    if inputs.get(_BEFORE_BOOTSTRAP):  # The node may never have installed the stored version.
+        return ""
     return upgrade_path_error(str(state.get("version", "")), str(inputs.get("version", "")))

@@ -20,7 +20,7 @@ class KubernetesResource(Resource):
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Adopt an existing cluster, and upgrade it if it has other images."""
-        return await self._upgrade(inputs, call, adopt=True) if KubernetesTarget.of(inputs).cluster_exists else {}
+        return await self._upgrade(inputs, call, adopt=True)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Upgrade the nodes, or resume their upgrade."""
@@ -47,5 +47,6 @@ class KubernetesResource(Resource):
         from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 
         target = replace(KubernetesTarget.of(inputs), health_checks=call.health_checks)
-        await upgrade_kubernetes(target, call.credentials, call.report, adopt=adopt)
+        if target.cluster_exists:
+            await upgrade_kubernetes(target, call.credentials, call.report, adopt=adopt)
         return {}

@@ -18,7 +18,12 @@ _FACTORY = re.compile(
     r"[^/]+/(?:.+/)?(?:(?P<platform>[a-zA-Z-]+)-)??installer(?:-secureboot)?/(?P<schematic>[0-9a-f]{64})"
 )
 _KUBERNETES = re.compile(r"ghcr\.io/siderolabs/kubelet|registry\.k8s\.io/kube-[a-z-]+")
-_UNRELEASED_PATCH = 90  # far beyond the patch releases of any Kubernetes minor version
+_UNRELEASED_PATCH = 90  # far beyond the patch releases of any minor version
+
+
+def _is_released(tag: str) -> bool:
+    release = VERSION.match(tag)
+    return release is not None and int(release[3]) < _UNRELEASED_PATCH
 
 
 def served_minor_version(text: str) -> tuple[int, int] | None:
@@ -64,11 +69,12 @@ class Registry:
             version = served_minor_version(tag)
             return "" if version and version <= _LAST_OFFICIAL else f"{image}: not found"
         if _KUBERNETES.fullmatch(name):
-            release = VERSION.match(tag)
-            return "" if release and int(release[3]) < _UNRELEASED_PATCH else f"{image}: not found"
+            return "" if _is_released(tag) else f"{image}: not found"
         return ""
 
     def _missing_installer(self, image: str, platform: str | None, schematic: str, tag: str) -> str:
         known = not self.complete or self.has_schematic(schematic)
-        exists = known and served_minor_version(tag) and (platform is None or platform in PLATFORMS)
+        exists = (
+            known and served_minor_version(tag) and _is_released(tag) and (platform is None or platform in PLATFORMS)
+        )
         return "" if exists else f"{image}: not found"

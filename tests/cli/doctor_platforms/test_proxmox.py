@@ -101,6 +101,11 @@ def test_privileges_may_come_from_the_pool_or_vlan(api, cluster):
     assert problems(diagnose(api, cluster)) == []
 
 
+def test_host_that_reports_no_status_is_not_blamed_on_the_token(api, cluster):
+    api.host = {"node": "pve", "status": "unknown"}
+    assert "pvestatd" in next(result.hint for result in diagnose(api, cluster) if result.name == "hosts")
+
+
 def test_token_with_privilege_separation_is_explained(api, cluster):
     api.acl, api.host = {"/": set()}, {"node": "pve", "status": "online"}
     results = diagnose(api, cluster)

@@ -12,7 +12,10 @@ from talos_stacks.health import etcd_alarms
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK, UNVERIFIED
+from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.outcome import NodesInState, OutcomeCheck
+from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT
 from tests.memory_cluster.storage import Ceph
@@ -74,6 +77,30 @@ async def test_repetition_fails_until_the_node_passes_its_health_gate(stack, fau
     repairs[0]()
     await repeat(stack)
     assert not is_unverified(memory)
+
+
+async def test_new_node_must_become_ready_if_the_cluster_has_a_cni(stack):
+    memory = stack.deploy()
+    lose_readiness(memory)
+    stack.start_update()
+    join = NodeOperation(stack.topology.node("w1"), StepKind.JOIN)
+    with pytest.raises(NotReady, match="nodeReady"):
+        await stack.rollout._gates.runner.run(join)
+    with pytest.raises(OperationError, match="w1 has not passed its health gate"):
+        await repeat(stack)
+
+    for machine in memory.control_planes:
+        memory[machine.name].unmet = ("nodeReady",)
+    stack.start_update()
+    await stack.rollout._gates.runner.run(join)
+
+
+async def test_kubelet_that_misses_one_probe_keeps_its_lease_check(stack):
+    memory = stack.deploy()
+    memory["w1"].services["kubelet"] = ("Running", False, "context deadline exceeded")
+    gate = LeaseGate(memory.control_planes, memory.credentials, wait_options(stack))
+    await gate.record(memory["w1"].ref)
+    assert gate.is_required(memory["w1"].ref)
 
 
 async def test_repetition_fails_while_a_health_check_does(stack):

@@ -132,9 +132,13 @@ class _Site:
                     f"host {name} is offline, so it was not checked", "start it, or choose another host"
                 )
             elif "maxcpu" not in host or "mem" not in host:
-                yield PlatformProblem(
-                    f"not checked: the capacity of {name}", f"grant Sys.Audit on /nodes/{name}", "notice"
+                is_silent = host["status"] == "unknown"
+                hint = (
+                    "it reports no status, so restart its pvestatd"
+                    if is_silent
+                    else f"grant Sys.Audit on /nodes/{name}"
                 )
+                yield PlatformProblem(f"not checked: the capacity of {name}", hint, "notice")
             else:
                 if large := [node for node in nodes if node.cores > host["maxcpu"]]:
                     message = f"host {name} starts no VM with more than {host['maxcpu']} cores"
