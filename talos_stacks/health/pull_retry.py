@@ -62,7 +62,9 @@ class _PullRetry:
             except TalosError:  # A pull that could not be repeated ends no wait.
                 return failure
             if error:
-                return _with_deadline(FailedPull.of(machine.address, failure.user, failure.image, error))
+                fresh = FailedPull.of(machine.address, failure.user, failure.image, error)
+                # An installation soon gives up on a missing tag, and its reboot would erase the cause.
+                return replace(_with_deadline(fresh), final=error.endswith(": not found"))
             self._pulled.add(failure.image)
             await self._restart(client, machine, failure.user)
         return Unmet(f"the node can pull {failure.image} now", _NEXT_ATTEMPT, failure.waiting_for)

@@ -160,6 +160,8 @@ def test_image_of_a_static_pod_is_named_and_corrected(rehearsal, control_planes)
 def test_talos_version_without_an_installer_is_named_and_corrected(rehearsal, versions):
     start(rehearsal, versions=versions | {"talos": f"{versions['talos'].rpartition('.')[0]}.95"})
     fails_with(rehearsal, "installer.*not found; correct versions.talos")
+    if versions is CONTRACT_1_13:
+        eventually(lambda: len(rehearsal.journal("maintenance")) == 4, within=60, what="the end of both installations")
     rehearsal.topology["versions"] = dict(versions)
     assert_finishes(rehearsal)
 

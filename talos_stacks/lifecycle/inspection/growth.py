@@ -13,6 +13,8 @@ from talos_stacks.machineconfig.disk_settings import VolumeSettings
 
 _NOTICEABLE = 256 << 20
 """More bytes than the partition table and the alignment take, and fewer than any platform adds to a disk."""
+_BOOT_GAP = 2101 << 20
+"""The most bytes that stay free when the first boot of a disk image deletes the other firmware's partitions."""
 
 
 @dataclass(frozen=True)
@@ -41,10 +43,22 @@ def find_room(
     if disk is None or status.phase != status.READY or not status.size:
         return None
     others = [item for item in contents if item.parent_dev_path == disk.dev_path and item.dev_path != status.location]
-    # A higher number is a partition behind it, and a missing number leaves free space in front of it.
-    is_last = _number(status.location) == len(others) + 1 and all(_number(it.dev_path) <= len(others) for it in others)
-    available = disk.size - sum(other.size for other in others)
-    return VolumeRoom(status.size, disk.size, volume.grown_size(available) if is_last else status.size)
+    if offset := next((item.offset for item in contents if item.dev_path == status.location), 0):
+        available = min((item.offset for item in others if item.offset > offset), default=disk.size) - offset
+    else:
+        available = _estimate_room(_number(status.location), others, disk.size)
+    return VolumeRoom(status.size, disk.size, max(status.size, volume.grown_size(available)))
+
+
+def _estimate_room(number: int, others: Collection[hardware.Content], disk_size: int) -> int:
+    """Return the bytes that a partition can have at least, or 0. Talos reports no offsets before 1.12."""
+    numbers = {_number(item.dev_path) for item in others}
+    meta = next((_number(item.dev_path) for item in others if item.partition_label == "META"), 0)
+    missing = set(range(1, number)) - numbers
+    # A higher number is a partition behind it. A missing one leaves a gap, whose size is known only in front of META.
+    if any(other > number for other in numbers) or any(gap > meta for gap in missing):
+        return 0
+    return disk_size - sum(item.size for item in others) - (_BOOT_GAP if missing else 0)
 
 
 def _number(partition: str) -> int:

@@ -27,7 +27,7 @@ class MachineState(PoweredMachine):
         self.disk = SystemDisk()
         self.partitions = Partitions()
         if hardware.preinstalled:
-            self.partitions.make_system_disk(hardware.disks[0].name)
+            self.partitions.make_system_disk(hardware.disks[0].name, is_image=True)
             self.disk.write("", hardware.talos_version, hardware.schematic, self._image_cmdline(hardware.schematic))
         self.cluster = self.role = ""  # from the last configuration, as discovery would remember them
         self.member = 0  # the etcd member ID, which belongs to the etcd data

@@ -10,6 +10,8 @@ MAINTENANCE_WIPE = 11
 """First minor version that serves BlockDeviceWipe in maintenance mode without SideroLink."""
 PRESERVE = 12
 """First minor version that skips the etcd checks for an upgrade with ``preserve``."""
+PARTITION_OFFSETS = 12
+"""First minor version that reports the offsets of discovered partitions."""
 APPLY_ONCE = 12
 """First minor version that rejects further configurations after one that triggers a reboot."""
 NEVER_REBOOTS = 14

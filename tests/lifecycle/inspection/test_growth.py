@@ -43,6 +43,24 @@ def test_only_a_last_partition_below_its_limit_grows(settings, number, other, gr
     assert (room.grown_size // GIB if room.can_grow else None) == grown
 
 
+@pytest.mark.parametrize("has_offsets", [True, False], ids=["Talos 1.12", "Talos 1.11"])
+@pytest.mark.parametrize(("disk", "can_grow"), [(12, False), (13, True), (16, True)])
+def test_gap_of_a_dual_boot_image_neither_hides_room_nor_counts_as_room(has_offsets, disk, can_grow):
+    """Talos 1.14 reported these partitions in a Proxmox VE VM with OVMF and a disk of 12 GiB."""
+    partitions = [
+        (1, "EFI", 1048576, 2203058176),
+        (2, "STATE", 2204106752, 104857600),
+        (4, "META", 4302307328, 1048576),
+        (5, "EPHEMERAL", 4303355904, 8580497408),
+    ]
+    contents = [Content(dev_path="/dev/sda", size=disk * GIB)]
+    for number, label, offset, size in partitions:
+        place = {"dev_path": f"/dev/sda{number}", "parent_dev_path": "/dev/sda", "offset": offset if has_offsets else 0}
+        contents.append(Content(partition_label=label, size=size, **place))
+    status = VolumeStatus(phase=VolumeStatus.READY, location="/dev/sda5", parent_location="/dev/sda", size=8580497408)
+    assert find_room(VOLUME, status, contents).can_grow is can_grow
+
+
 @pytest.mark.parametrize(
     ("version", "facts", "outages"),
     [

@@ -859,6 +859,7 @@ class DiscoveredVolumeSpec(_message.Message):
     PARTITION_LABEL_FIELD_NUMBER: _builtins.int
     DEV_PATH_FIELD_NUMBER: _builtins.int
     PARENT_DEV_PATH_FIELD_NUMBER: _builtins.int
+    OFFSET_FIELD_NUMBER: _builtins.int
     size: _builtins.int
     name: _builtins.str
     uuid: _builtins.str
@@ -867,6 +868,7 @@ class DiscoveredVolumeSpec(_message.Message):
     partition_label: _builtins.str
     dev_path: _builtins.str
     parent_dev_path: _builtins.str
+    offset: _builtins.int
     def __init__(
         self,
         *,
@@ -878,10 +880,11 @@ class DiscoveredVolumeSpec(_message.Message):
         partition_label: _builtins.str = ...,
         dev_path: _builtins.str = ...,
         parent_dev_path: _builtins.str = ...,
+        offset: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "label", b"label", "name", b"name", "parent_dev_path", b"parent_dev_path", "partition_label", b"partition_label", "partition_uuid", b"partition_uuid", "size", b"size", "uuid", b"uuid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "label", b"label", "name", b"name", "offset", b"offset", "parent_dev_path", b"parent_dev_path", "partition_label", b"partition_label", "partition_uuid", b"partition_uuid", "size", b"size", "uuid", b"uuid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import count
+from itertools import count, takewhile
 from uuid import uuid4
 
 from talos_stacks.simulator.machine.devices import MIB, Disk
@@ -10,6 +10,8 @@ from talos_stacks.simulator.machine.devices import MIB, Disk
 # The sizes follow from those in the recording worker-volume-failed.
 _OVERHEAD = 2 * MIB
 _BOOT_PARTITIONS = (("EFI", 2101 * MIB, "vfat"), ("META", MIB, "talosmeta"))
+_IMAGE_META, _IMAGE_GAP = 4, 1901 * MIB
+"""The number of META in a dual-boot image. With UEFI, STATE takes the start of the deleted BIOS and BOOT partitions."""
 
 
 @dataclass
@@ -24,6 +26,8 @@ class Partition:
     is_encrypted: bool = False
     uuid: str = field(default_factory=lambda: str(uuid4()), compare=False)
     """The UUID of the partition, or of the format on a whole disk."""
+    gap: int = 0
+    """The bytes in front of it that no volume uses. The number before its own is missing too."""
 
     @property
     def path(self) -> str:
@@ -66,11 +70,17 @@ class Partitions:
 
     def free_space(self, disk: Disk) -> int:
         """Return the size of the largest partition that can be added to a disk."""
-        return max(0, disk.size - _OVERHEAD - sum(partition.size for partition in self.on(disk.name)))
+        return max(0, disk.size - _OVERHEAD - sum(partition.size + partition.gap for partition in self.on(disk.name)))
+
+    def offset_of(self, partition: Partition) -> int:
+        """Return the byte at which a partition starts, if all are in the order of their creation."""
+        earlier = takewhile(lambda other: other is not partition, self.on(partition.disk))
+        return MIB + sum(other.size + other.gap for other in earlier) + partition.gap
 
     def add(self, disk: str, label: str, size: int) -> Partition:
         """Create an empty partition. Without a label, it stands for the whole disk."""
         taken = {partition.number for partition in self.on(disk)}
+        taken |= {partition.number - 1 for partition in self.on(disk) if partition.gap}
         number = next(number for number in count(1) if number not in taken) if label else 0
         self._all.append(partition := Partition(disk, number, label, size))
         return partition
@@ -79,11 +89,13 @@ class Partitions:
         """Add the partitions that a disk has brought from another machine."""
         self._all += [replace(partition, disk=disk) for partition in partitions]
 
-    def make_system_disk(self, disk: str) -> None:
-        """Replace the contents of a disk with the installer's partitions."""
+    def make_system_disk(self, disk: str, *, is_image: bool = False) -> None:
+        """Replace the contents of a disk with the partitions of the installer, or of a disk image."""
         self.wipe_disks([disk, self.system_disk])
         for label, size, filesystem in _BOOT_PARTITIONS:
             self.add(disk, label, size).filesystem = filesystem
+        if is_image:
+            self._all[-1] = replace(self._all[-1], number=_IMAGE_META, gap=_IMAGE_GAP)
 
     def rename_disks(self, paths: Mapping[str, str]) -> None:
         """Follow disks to their new paths."""

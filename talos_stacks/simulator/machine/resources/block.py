@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
+from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
 from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
@@ -43,6 +44,7 @@ def _devices(session: ResourceContext) -> Iterator[Item]:
 
 def _discovered_volumes(session: ResourceContext) -> Iterator[Item]:
     partitions = session.machine.partitions
+    has_offsets = releases.minor(session.entry.version) >= releases.PARTITION_OFFSETS
     for disk in session.hardware.block_devices:
         if disk.size:
             name = "squashfs" if disk.name.startswith("/dev/loop") else partitions.format_of(disk.name)
@@ -60,6 +62,7 @@ def _discovered_volumes(session: ResourceContext) -> Iterator[Item]:
                         partition_label=partition.label,
                         partition_uuid=partition.uuid,
                         parent_dev_path=disk.name,
+                        offset=partitions.offset_of(partition) if has_offsets else 0,
                     )
                 )
 
