@@ -28,7 +28,8 @@ def find_lost_devices(vm: ObservedVm, node: ProxmoxNode, settings: ProxmoxSettin
     config = vm.next_config
     for key in sorted(config):
         kind, value = key.rstrip("0123456789"), str(config[key])
-        if kind in _WITHOUT_KEY and not (kind == "vga" and "std" in value):
+        is_default = (key, value) == ("serial0", "socket") or (kind == "vga" and "std" in value)
+        if kind in _WITHOUT_KEY and not is_default:
             yield f"{_WITHOUT_KEY[kind]} {key} ({value}); {_ADD_AGAIN}"
         elif kind == "hostpci" and _options(value).get("mapping") not in [device.mapping for device in node.pci]:
             yield f"PCI device {key} ({value}); {_PCI_HINT}"

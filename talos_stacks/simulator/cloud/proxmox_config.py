@@ -87,6 +87,8 @@ def _options(vm: Mapping[str, Any]) -> dict[str, Any]:
     }
     for number, device in enumerate(has.get("networkDevices") or ()):
         config[f"net{number}"] = f"virtio={device.get('macAddress')},bridge={device.get('bridge')}"
+    for number, device in enumerate(has.get("serialDevices") or ()):
+        config[f"serial{number}"] = device["device"]
     if drive := has.get("initialization"):
         config[drive.get("interface", "ide2")] += ",media=cdrom"
     for disk in has["disks"]:

@@ -60,6 +60,7 @@ def test_every_kind_of_proxmox_device_is_compared_with_the_stack_file():
         "ide2": "one:121/vm-121-cloudinit.qcow2,media=cdrom",
         "ide3": "none,media=cdrom",
         "scsi0": "local-lvm:vm-121-disk-0,size=32G",
+        "serial0": "socket",
         "vga": "memory=16,type=std",
     }
     lost = {
@@ -68,7 +69,7 @@ def test_every_kind_of_proxmox_device_is_compared_with_the_stack_file():
         "ide0": "local:iso/tools.iso,media=cdrom",
         "net1": f"virtio=BC:24:11:00:00:02,bridge={bridge},tag=30",
         "net2": f"virtio=BC:24:11:00:00:03,bridge={bridge}",
-        "serial0": "socket",
+        "serial1": "socket",
         "tpmstate0": "local-lvm:vm-121-disk-1,size=4M,version=v2.0",
         "usb0": "host=10c4:ea60",
         "virtiofs0": "media",
