@@ -32,10 +32,11 @@ def bootstrap_etcd(args: BootstrapArgs, opts: pulumi.ResourceOptions) -> machine
     # A corrected config reboots a node without the quorum check, which is only safe until etcd runs.
     corrected = () if args.deployed.is_bootstrapped else args.deployed.nodes
     configured = [peer for peer in args.topology.controlplanes if peer.name == node.name or peer.name in corrected]
+    is_repeated = bool(args.deployed.bootstrap_address) and not args.deployed.is_bootstrapped  # at the user's request
     own_options = pulumi.ResourceOptions(
         depends_on=[*(args.resources.applies[peer.name] for peer in configured), *memberships],
         # Never bootstrap again, even if a later topology has a different first control plane.
-        ignore_changes=["node", "endpoint", "clientConfiguration", "timeouts"] if args.deployed.is_bootstrapped else [],
+        ignore_changes=[] if is_repeated else ["node", "endpoint", "clientConfiguration", "timeouts"],
     )
     return machine.Bootstrap(
         "bootstrap",

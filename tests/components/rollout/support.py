@@ -79,6 +79,9 @@ class FakeProbe(HealthProbe):
     async def is_configured(self, node):
         return node.name not in self.unconfigured
 
+    async def is_ready(self, node):
+        return False
+
     async def find_unhealthy(self, nodes):
         return frozenset(node.name for node in nodes) & self.unhealthy
 
