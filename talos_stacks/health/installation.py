@@ -4,7 +4,6 @@ With machine.install, a failed installer reboots the machine. It returns to main
 already partitioned. With an UnattendedInstallConfig, Talos keeps the config and retries forever.
 """
 
-import contextlib
 import re
 from dataclasses import replace
 
@@ -56,12 +55,11 @@ async def unfinished_installation(client: Client) -> Unmet | None:
 
 
 async def failed_installer_pull(client: Client) -> FailedPull | None:
-    """Return the failed pull of a node that is not installed, unless its config names another installer by now."""
-    with contextlib.suppress(TalosError):
-        *earlier, log = _PULL.split(await client.dmesg())
-        error = logged_error(log, earlier[-1]) if earlier else ""
-        if error and earlier[-1] in await client.machine_configuration():
-            return FailedPull.of(client.address, INSTALLER, earlier[-1], error)
+    """Return the failed pull of the installer that the node's config still names. Raises TalosError."""
+    *earlier, log = _PULL.split(await client.dmesg())
+    error = logged_error(log, earlier[-1]) if earlier else ""
+    if error and earlier[-1] in await client.machine_configuration():
+        return FailedPull.of(client.address, INSTALLER, earlier[-1], error)
     return None
 
 

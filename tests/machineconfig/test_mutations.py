@@ -39,6 +39,7 @@ TESTED_ELSEWHERE = {
     *("cilium-dns", "cilium-pod-network", "cilium-ports", "cilium-services"),
     "unlike-peers",
     "second-cni",
+    "secure-boot-firmware",
     "longhorn-extensions",
     "removed-by-import",
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),

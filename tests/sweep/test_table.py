@@ -24,6 +24,9 @@ NOT_SWEPT = {
 """The commands and resources that are not in the table, besides those that the careless operator leaves out."""
 NOT_REACHED = {
     "It runs only after a failure, so the faults lead to it": ("talos_stacks/lifecycle/node/early_config.py::unstage",),
+    "It needs a node without its images, as in health/test_pulling.py": (
+        "talos_stacks/health/pull_retry.py::_PullRetry._restart",
+    ),
     "It only records that the preflight has passed": ("components/rollout/migration_preflight.py::require_preflight",),
 }
 """The functions with a changing call that no operation of the table makes while all of its calls work."""

@@ -46,13 +46,15 @@ async def pull_once(session: BootContext, image: str) -> None:
         raise PullError(f'failed to pull image "{image}": failed to resolve reference "{image}": {error}')
 
 
-async def pull_with_retries(session: BootContext, image: str, *, not_found_retries: int = _NOT_FOUND_RETRIES) -> None:
+async def pull_with_retries(
+    session: BootContext, image: str, *, not_found_retries: int = _NOT_FOUND_RETRIES, is_for_service: bool = False
+) -> None:
     """Retry for 20 minutes, and log each error once. Raises PullError."""
     clock = session.clock
     deadline = clock.now() + _RETRY_FOR
     errors: list[str] = []
     for pause in _PAUSES:
-        if errors and (NS_SYSTEM, image) in session.machine.images:  # An API call has pulled it meanwhile.
+        if is_for_service and (NS_SYSTEM, image) in session.machine.images:  # An API call may pull it meanwhile.
             return None
         try:
             return await pull_once(session, image)
@@ -74,9 +76,8 @@ async def pull_with_retries(session: BootContext, image: str, *, not_found_retri
 async def pull_for_service(session: BootContext, service: str, image: str) -> None:
     """Pull the image of etcd or the kubelet, unless the machine has it. Raises PullError."""
     session.kernel_log.write(f"[talos] service[{service}]({PREPARING[0]}): {PREPARING[1]}")
-    if (NS_SYSTEM, image) not in session.machine.images:
-        await pull_with_retries(session, image)
-        session.machine.images.add((NS_SYSTEM, image))
+    await pull_with_retries(session, image, is_for_service=True)
+    session.machine.images.add((NS_SYSTEM, image))
 
 
 def _request_error(session: BootContext, image: str) -> str:

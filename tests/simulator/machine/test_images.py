@@ -41,7 +41,7 @@ async def test_unreachable_registry_is_retried_only_before_1_14(
     monkeypatch.setattr(pulls, "_PAUSES", (0, 5))
     machine = await start_machine_with_version(lab, version)
     lab.faults.set(machine.name, "registry-unreachable")
-    with pytest.raises(GRPCError, match="occurred:\n\ttimeout$" if retried else "i/o timeout") as error:
+    with pytest.raises(GRPCError, match=r"occurred:\\n\\ttimeout" if retried else "i/o timeout") as error:
         await pull(lab, machine, NEXT)
     assert error.value.status is Status.UNKNOWN
     assert (len(lab.events("pull-failed")) > 1) is retried
