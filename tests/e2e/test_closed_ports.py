@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 @pytest.mark.parametrize(("platform", "answers"), [("scaleway", {}), ("openstack", OUTSIDE)])
 def test_commands_share_the_ports_and_close_them_however_they_end(platform, answers, tmp_path):
-    for_kubectl = {40005} if platform == "scaleway" else set()
+    for_kubectl = {40006} if platform == "scaleway" else set()
     with new_stack(tmp_path, platform, **answers) as (lab, _):
         lab.topology["platform"]["talosApi"] = {"open": "during-up"}
         lab.topology["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}

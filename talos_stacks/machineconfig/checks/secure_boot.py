@@ -10,8 +10,7 @@ ID = "secure-boot-firmware"
 
 
 def check_firmware(final: FinalConfig) -> Iterator[Finding]:
-    """Warn about Secure Boot on OpenStack, whose usual firmware does not trust Talos. A preview rejects it, unless a
-    node of the cluster already has it.
+    """Warn about Secure Boot on OpenStack, whose usual firmware does not trust Talos.
 
     Nova takes the host's first firmware with Secure Boot (``get_loader`` in virt/libvirt/host.py), which normally has
     Microsoft's keys. Talos enrolls its own key only in firmware that has none.

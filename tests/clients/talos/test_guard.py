@@ -21,7 +21,7 @@ from tests.simulator.machine.lab import running
 
 pytestmark = pytest.mark.slow
 
-READING = {"Kubeconfig", "EtcdSnapshot", "Read", "List", "Logs", "Dmesg", "Get"}
+READING = {"Kubeconfig", "EtcdSnapshot", "Read", "List", "Logs", "Dmesg", "ImageList", "Get"}
 HARMLESS = {"ImagePull", "Pull"}
 ARGUMENTS = {"name": "kubelet", "path": "/dev/sdb", "configuration": "", "image": "", "member": 1, "snapshot": None}
 
