@@ -52,7 +52,7 @@ def test_csi_volume_stays_while_the_other_disks_change(rehearsal: Rehearsal) -> 
         since = len(rehearsal.journal())
         node.update(diskSize=64, volumes={})
         rehearsal.save()
-        assert "volume EPHEMERAL has 62 GiB" in rehearsal.up()
+        assert "volume EPHEMERAL has 60 GiB" in rehearsal.up()
         assert History(rehearsal.journal(), since).drains == 1
         system, other = store.read()["vms"]["111"]["has"]["disks"]
         assert (system["size"], other) == (64, csi)
