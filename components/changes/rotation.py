@@ -15,7 +15,7 @@ _STEPS = {
     " planes also restart their API servers one at a time, then the old one is deleted",
 }
 _FOLLOW_UP = {
-    "talos": "Old talosconfigs stop working: export the output again, and repeat `talos-stacks access`",
+    "talos": "Old talosconfigs stop working: issue new ones with `talos-stacks access --role ROLE --out FILE`",
     "kubernetes": "Old kubeconfigs stop working: export the output again, and restart pods that read the old CA at"
     " startup (docs/how-to/secrets.md#rotate-a-ca)",
     "token": "No node can join with the old token: machine configs that were generated elsewhere need the new one",

@@ -29,7 +29,7 @@ _SYNONYMS = {
     **{name: f"lab {name}" for name in ("shell", "fault", "power")},
     **{f"lab-{name}": f"lab {name}" for name in ("shell", "status", "down")},
     **{name: f"pulumi {name}" for name in ("config", "refresh", "stack", "state")},
-    "talosconfig": "pulumi stack output talosconfig --show-secrets",
+    "talosconfig": "access --role os:admin --out talosconfig",
     "version": "--version",
     "plan": "preview",
     "scan": "discover",

@@ -182,5 +182,10 @@ COMMANDS = (
     ),
     Command("snapshot", "etcd snapshot --stack {stack}", effects.has_usable_snapshot, Trait.WRITES_FILES, TRIO),
     Command("export", f"export --out {effects.EXPORT} --stack {{stack}}", effects.has_usable_export, _CREDENTIALS),
-    Command("access", f"access --out {effects.ACCESS} --stack {{stack}}", effects.has_usable_talosconfig, _CREDENTIALS),
+    Command(
+        "access",
+        f"access --role os:reader --out {effects.ACCESS} --stack {{stack}}",
+        effects.has_usable_talosconfig,
+        _CREDENTIALS,
+    ),
 )

@@ -27,6 +27,7 @@ from tests.docs.outputs import assert_documented
 from tests.projects import files_added_by_git
 
 SECRETS = generate_secrets("v1.6")
+READER = ["access", "--stack", "homelab", "--role", "os:reader"]
 
 
 @pytest.fixture(autouse=True)
@@ -55,7 +56,7 @@ def test_pending_move_does_not_reach_the_talosconfig(capsys, monkeypatch):
     first = load(stackfile.read("homelab", ROOT).cluster).controlplanes[0].name
     deployed = replace(state.read(None), nodes={first: AppliedConfig("", "192.168.1.99", "")})
     monkeypatch.setattr(state, "read", lambda _: deployed)
-    assert main(["access", "--stack", "homelab", "--node", first]) == 0
+    assert main([*READER, "--node", first]) == 0
     context = yaml.safe_load(capsys.readouterr().out)["contexts"]["reader@homelab"]
     assert context["endpoints"] == context["nodes"] == ["192.168.1.99"]
 
@@ -63,13 +64,20 @@ def test_pending_move_does_not_reach_the_talosconfig(capsys, monkeypatch):
 def test_rejected_copy_gets_no_credentials_for_the_original(capsys, monkeypatch):
     deployed = replace(state.read(None), has_imported_secrets=True)
     monkeypatch.setattr(state, "read", lambda _: deployed)
-    assert main(["access", "--stack", "homelab"]) == 1
+    assert main(READER) == 1
     assert "could only reach another stack's machines" in " ".join(capsys.readouterr().err.split())
     assert audit_entries() == []
 
 
-def test_default_is_a_reader_for_eight_hours(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["access", "--stack", "homelab"]) == 0
+def test_nothing_is_issued_without_a_role(capsys):
+    with pytest.raises(SystemExit):
+        main(["access", "--stack", "homelab"])
+    out, err = capsys.readouterr()
+    assert "required: --role" in err and (out, audit_entries()) == ("", [])
+
+
+def test_default_lifetime_is_eight_hours(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(READER) == 0
     out, err = capsys.readouterr()
     parsed = yaml.safe_load(out)
     context = parsed["contexts"]["reader@homelab"]
@@ -84,9 +92,9 @@ def test_default_is_a_reader_for_eight_hours(capsys: pytest.CaptureFixture[str])
 
 
 def test_each_talosconfig_is_logged_without_secrets(capsys: pytest.CaptureFixture[str]) -> None:
-    main(["access", "--stack", "homelab"])
+    main(READER)
     arguments = ["--role", "os:operator", "--lifetime", "30m", "--user", "jane", "--node", "talos-worker-01"]
-    main(["access", "--stack", "homelab", *arguments])
+    main(["access", "--stack=homelab", *arguments])
     first, second = audit_entries()
     assert (first["role"], first["lifetime"], first["nodes"]) == ("os:reader", 8 * 3600, "all")
     assert first["user"] == first["issuedBy"] == second["issuedBy"]
@@ -101,7 +109,7 @@ def test_each_talosconfig_is_logged_without_secrets(capsys: pytest.CaptureFixtur
 
 def test_output_file_is_readable_only_by_its_owner(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     out = folder / "reader.yaml"
-    assert main(["access", "--stack", "homelab", "--out", str(out)]) == 0
+    assert main([*READER, "--out", str(out)]) == 0
     assert out.stat().st_mode & 0o777 == 0o600
     assert certificate(out.read_text()).subject.rfc4514_string() == "O=os:reader"
     printed = capsys.readouterr()
@@ -113,13 +121,13 @@ def test_output_file_is_readable_only_by_its_owner(folder: Path, capsys: pytest.
 def test_existing_file_is_kept_and_nothing_is_issued(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     out = folder / "reader.yaml"
     out.write_text("mine")
-    assert main(["access", "--stack", "homelab", "--out", str(out)]) == 1
+    assert main([*READER, "--out", str(out)]) == 1
     error = capsys.readouterr().err
     assert f"{out} already exists; choose another file, or overwrite it with --force" in error
     assert out.read_text() == "mine"
     assert audit_entries() == []
     others = {path: path.read_bytes() for path in folder.iterdir() if path.is_file() and path != out}
-    assert main(["access", "--stack", "homelab", "--out", str(out), option_in(error, "overwrite it with")]) == 0
+    assert main([*READER, "--out", str(out), option_in(error, "overwrite it with")]) == 0
     assert certificate(out.read_text()) and {path: path.read_bytes() for path in others} == others
 
 
@@ -128,7 +136,7 @@ def test_force_replaces_a_symlink_without_following_it(folder: Path) -> None:
     elsewhere.write_text("mine")
     out = folder / "reader.yaml"
     out.symlink_to(elsewhere)
-    assert main(["access", "--stack", "homelab", "--out", str(out), "--force"]) == 0
+    assert main([*READER, "--out", str(out), "--force"]) == 0
     assert elsewhere.read_text() == "mine"
     assert not out.is_symlink()
     assert out.stat().st_mode & 0o777 == 0o600
@@ -136,14 +144,14 @@ def test_force_replaces_a_symlink_without_following_it(folder: Path) -> None:
 
 def test_nothing_is_issued_if_the_audit_log_is_unwritable(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (folder / "state").write_text("no folder")
-    assert main(["access", "--stack", "homelab"]) == 1
+    assert main(READER) == 1
     out, err = capsys.readouterr()
     assert out == ""
     assert "nothing was issued: cannot write the audit log" in err
 
 
 def test_unknown_node_error_lists_available_nodes(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["access", "--stack", "homelab", "--node", "talos-worker-9"]) == 1
+    assert main([*READER, "--node", "talos-worker-9"]) == 1
     expected = (
         "there is no node talos-worker-9 in homelab; available nodes: talos-controlplane-01, talos-worker-01, talos-gpu"
     )
@@ -171,7 +179,7 @@ def test_lifetime_accepts_minutes_hours_and_days(text: str, span: timedelta) -> 
 )
 def test_invalid_lifetime_is_rejected(text: str, message: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
-        main(["access", f"--lifetime={text}"])
+        main([*READER, f"--lifetime={text}"])
     assert message in capsys.readouterr().err
 
 
@@ -188,35 +196,35 @@ def test_nameless_account_requires_the_user_option(
         raise KeyError("getpwuid(): uid not found: 1234")
 
     monkeypatch.setattr("getpass.getuser", unknown)
-    assert main(["access", "--stack", "homelab"]) == 1
+    assert main(READER) == 1
     assert "--user" in capsys.readouterr().err and not audit_entries()
-    assert main(["access", "--stack", "homelab", "--user", "jane"]) == 0
+    assert main([*READER, "--user", "jane"]) == 0
     assert [(line["user"], line["issuedBy"]) for line in audit_entries()] == [("jane", "an account without a name")]
 
 
 def test_audit_log_permissions_are_tightened() -> None:
     audit.log_path().parent.mkdir(parents=True)
     audit.log_path().touch(0o644)
-    assert main(["access", "--stack", "homelab"]) == 0
+    assert main(READER) == 0
     assert len(audit_entries()) == 1 and audit.log_path().stat().st_mode & 0o077 == 0
 
 
 def test_symlinked_audit_log_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     audit.log_path().parent.mkdir(parents=True)
     audit.log_path().symlink_to(tmp_path / "elsewhere")
-    assert main(["access", "--stack", "homelab"]) == 1
+    assert main(READER) == 1
     out, err = capsys.readouterr()
     assert out == "" and "nothing was issued" in err and not (tmp_path / "elsewhere").exists()
 
 
 def test_json_has_the_audit_entry_and_the_talosconfig(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["access", "--stack", "homelab", "--output", "json"]) == 0
+    assert main([*READER, "--output", "json"]) == 0
     parsed = json.loads(capsys.readouterr().out)
     assert_pinned_keys("access", parsed)
     assert certificate(parsed.pop("talosconfig")).subject.rfc4514_string() == "O=os:reader"
     assert parsed.pop("audit") == str(audit.log_path()) and parsed == audit_entries()[0]
     out = folder / "reader.yaml"
-    assert main(["access", "--stack", "homelab", "--output", "json", "--out", str(out)]) == 0
+    assert main([*READER, "--output", "json", "--out", str(out)]) == 0
     stdout = capsys.readouterr().out
     assert json.loads(stdout)["talosconfig"] == str(out) and "key:" not in stdout
     assert certificate(out.read_text())
@@ -224,5 +232,5 @@ def test_json_has_the_audit_entry_and_the_talosconfig(folder: Path, capsys: pyte
 
 def test_output_file_cannot_be_committed(folder: Path) -> None:
     files_added_by_git(folder)
-    assert main(["access", "--stack", "lab", "--out", str(folder / "operator.yaml")]) == 0
+    assert main(["access", "--stack", "lab", "--role", "os:operator", "--out", str(folder / "operator.yaml")]) == 0
     assert (folder / "operator.yaml").is_file() and "operator.yaml" not in files_added_by_git(folder)

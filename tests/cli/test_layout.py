@@ -94,7 +94,7 @@ SCENARIOS = {
     ],
     "running": [
         "kubeconfig",
-        "access --out reader",
+        "access --role os:reader --out reader",
         "status --talosconfig reader",
         "etcd status",
         "etcd snapshot",

@@ -200,7 +200,7 @@ def test_unreachable_api_points_to_the_access_command(cluster: Cluster, run: Run
         closed.bind(("127.0.0.1", 0))
         cluster.sign_in(token="olga", **{key: f"https://127.0.0.1:{closed.getsockname()[1]}"})
         code, _, err = run("login")
-    assert code == 1 and "cannot reach the Kubernetes API" in err and "`talos-stacks access`" in err
+    assert code == 1 and "cannot reach the Kubernetes API" in err and "`talos-stacks access --role ROLE`" in err
 
 
 @pytest.mark.parametrize(

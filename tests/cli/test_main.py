@@ -49,7 +49,7 @@ def test_help_names_every_command_and_fits_on_one_screen(run: Run) -> None:
         ("stauts", "status"),
         ("apply", "up"),
         ("lab-down", "lab down"),
-        ("talosconfig", "pulumi stack output talosconfig --show-secrets"),
+        ("talosconfig", "access --role os:admin --out talosconfig"),
         ("lab up", "rehearse"),
         ("lab stop", "lab down"),
         ("etcd snapshots", "etcd snapshot"),

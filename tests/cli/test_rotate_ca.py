@@ -113,7 +113,7 @@ def test_access_is_rejected_during_rotation(
     fake_pulumi: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     write_state(fake_pulumi, state_of(generate_secrets("v1.6"), generated=2, done=1)[0])
-    assert main(["access", "--stack", "lab", "--user", "jane"]) == 1
+    assert main(["access", "--stack", "lab", "--role", "os:reader", "--user", "jane"]) == 1
     output = capsys.readouterr()
     assert (
         "the Talos CA is being rotated; finish that first with `talos-stacks up --stack lab`" in output.err

@@ -6,10 +6,14 @@ import pytest
 
 from tests.checkout import ROOT
 from tests.docs.command_lines import parsers, script_errors, unknown_targets
-from tests.docs.pages import PAGES, blocks, code_spans
+from tests.docs.pages import PAGES, blocks, code_spans, repository_files
 from tools.docs.help_text import subcommands
 
 _PULUMI_UP_OPTIONS = ("--replace",)
+_REDIRECTED_SECRET = re.compile(
+    r"(--show-secrets|state pull|get (machineconfig|mc)\b|talos-stacks (access|kubeconfig|login)|talosctl .*kubeconfig)"
+    r"[^|`\n]*(\s>>?\s*[\w~.$/\"]|\|\s*tee\b)"
+)
 
 
 def unknown_words(mention: str) -> list[str]:
@@ -38,6 +42,27 @@ def test_commands_in_console_blocks_parse():
 
 def test_commands_in_running_text_exist():
     assert [(page, span) for page in PAGES for span in code_spans(ROOT / page) if unknown_words(span)] == []
+
+
+def test_no_page_hint_or_pipeline_redirects_a_secret_to_a_file():
+    """The shell would create a file that others can read, and that Git may commit."""
+    names = [name for name in repository_files() if name.startswith(("talos_stacks/", "components/", "pipelines/"))]
+    texts = {name: (ROOT / name).read_text(errors="replace") for name in (*PAGES, *names, "stacks.mk")}
+    found = {name: _REDIRECTED_SECRET.search(text.replace("\\\n", "")) for name, text in texts.items()}
+    assert {name: match[0] for name, match in found.items() if match} == {}
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "pulumi stack output --show-secrets talosconfig --stack prod > talosconfig",
+        "talos-stacks kubeconfig --out - | tee kubeconfig",
+        "talos-stacks access --role os:admin >~/admin.yaml",
+        "tofu state pull > state.json",
+    ],
+)
+def test_redirected_secret_is_detected(line: str):
+    assert _REDIRECTED_SECRET.search(line)
 
 
 def test_readme_starts_with_the_lab_and_the_tests():

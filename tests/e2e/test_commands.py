@@ -186,7 +186,7 @@ def test_reader_talosconfig_can_query_but_not_reboot(
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "the-users-own"))
     out = tmp_path / "reader.yaml"
-    result = run_cli(lab, "access", "--user", "jane", "--lifetime", "15m", "--out", str(out))
+    result = run_cli(lab, "access", "--role", "os:reader", "--user", "jane", "--lifetime", "15m", "--out", str(out))
     assert (result.returncode, result.stdout) == (0, ""), result.stderr
     assert lab.call(check_permissions, out.read_text()) == {
         "version": True,
@@ -207,7 +207,7 @@ def test_reader_talosconfig_can_query_but_not_reboot(
 def test_access_fails_with_wrong_passphrase(lab: Rehearsal) -> None:
     wrong_passphrase = ["env", "-u", "PULUMI_CONFIG_PASSPHRASE_FILE", "PULUMI_CONFIG_PASSPHRASE=wrong"]
     command = [sys.executable, "-m", "talos_stacks.cli", "access", "--project", str(lab.project), "--stack", "lab"]
-    result = lab.execute(*wrong_passphrase, *command)
+    result = lab.execute(*wrong_passphrase, *command, "--role", "os:reader")
     assert (result.returncode, result.stdout) == (1, "")
     assert "error: stack lab cannot be read: the passphrase is wrong" in result.stderr
     assert not (lab.run.folder / "user-state/talos-stacks/audit.jsonl").exists()

@@ -46,10 +46,10 @@ JSON output is the log entry, plus the talosconfig or the name of its file."""
 _EPILOG = f"""{ROLES_HELP}
 
 examples:
-  talos-stacks access --stack homelab --out reader.yaml
-  talosctl --talosconfig reader.yaml version
+  talos-stacks access --stack homelab --role os:admin --lifetime 7d --out talosconfig
+  talosctl --talosconfig talosconfig version
   talos-stacks access --stack homelab --role os:operator --lifetime 30m --out operator.yaml
-  talos-stacks access --stack homelab --node talos-worker-01 --user on-call | age -r age1... > on-call.age"""
+  talos-stacks access --stack homelab --role os:reader --user on-call | age -r age1... > on-call.age"""
 
 
 def add(parsers: Parsers) -> None:
@@ -57,7 +57,9 @@ def add(parsers: Parsers) -> None:
     parser = add_command(parsers, "access", run, about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
     add_node_option(parser)
-    parser.add_argument("--role", choices=ROLES, default="os:reader", help="the Talos role (default: os:reader)")
+    parser.add_argument(
+        "--role", choices=ROLES, required=True, help="the Talos role; even os:reader can read the bootstrap token"
+    )
     parser.add_argument(
         "--lifetime",
         type=parse_lifetime,

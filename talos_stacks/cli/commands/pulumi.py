@@ -23,7 +23,7 @@ reviewed preview, and `apply` runs only that plan."""
 _EPILOG = """examples:
   talos-stacks pulumi login --local
   talos-stacks pulumi config set --secret proxmoxApiToken --stack prod
-  talos-stacks pulumi stack output talosconfig --show-secrets --stack prod
+  talos-stacks pulumi stack output endpoint --stack prod
 
 exit codes:
   0  success

@@ -103,7 +103,7 @@ def _require_unexpired(path: Path, certificate: str) -> None:
     if expiry <= datetime.now(UTC):
         raise CliError(
             f"{path}: its client certificate expired on {expiry:%Y-%m-%d %H:%M} UTC. If a stack has this cluster in its"
-            " state, get a new talosconfig with `talos-stacks access`. Otherwise, issue one from the machine secrets"
-            " with `talosctl gen config NAME https://ENDPOINT:6443 --with-secrets secrets.yaml --output-types"
-            " talosconfig` (docs/how-to/credentials.md#replace-an-expired-talosconfig)"
+            " state, get a new talosconfig with `talos-stacks access --role os:admin --out FILE`. Otherwise, issue one"
+            " from the machine secrets with `talosctl gen config NAME https://ENDPOINT:6443 --with-secrets secrets.yaml"
+            " --output-types talosconfig` (docs/how-to/credentials.md#replace-an-expired-talosconfig)"
         )

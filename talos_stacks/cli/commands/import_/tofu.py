@@ -34,8 +34,8 @@ With --adopt, the stack also takes over the OpenStack, Proxmox VE or Scaleway VM
 ids. Other resources are not imported."""
 _EPILOG = f"""examples:
   tofu state pull | talos-stacks import tofu - --stack prod
-  tofu state pull > state.json && talos-stacks import tofu state.json --stack prod --out .
-  talos-stacks import tofu state.json --stack prod --out . --adopt
+  tofu state pull | talos-stacks import tofu - --stack prod --out .
+  talos-stacks import tofu terraform.tfstate --stack prod --out . --adopt
 
 {EXIT_CODES}"""
 

@@ -16,7 +16,9 @@ from typing import Any
 from talos_stacks.cli.errors import CliError
 from talos_stacks.utilities import terminal_clock
 
-ACCESS_HINT = "without Kubernetes, someone with the Pulumi state can issue a talosconfig with `talos-stacks access`"
+ACCESS_HINT = (
+    "without Kubernetes, someone with the Pulumi state can issue a talosconfig with `talos-stacks access --role ROLE`"
+)
 _KUBECONFIG_HINT = "get the stack output oidcKubeconfig, and select it with $KUBECONFIG, --kubeconfig or --context"
 _STDERR_TIMEOUT = 3.0
 """Seconds to wait for the end of stderr after kubectl has exited. A browser that a plugin started can keep it open."""
