@@ -1,4 +1,4 @@
-"""Keep a new cluster away from the addresses of another one, as after a stack was copied.
+"""Keep a new cluster away from the addresses and other things of another one, as after a stack was copied.
 
 Two clusters that announce one VIP take it from each other, so the API of the running cluster would fail at random.
 """
@@ -38,11 +38,18 @@ class _Server:
     port: int
 
 
-def warn_of_other_stacks(topology: Topology, deployed: DeployedState) -> None:
-    """Until the first update has finished, log what the stack shares with another stack of the project."""
-    if deployed.kubeconfig is None:
-        for finding in find_conflicts(topology, project_folder()):
-            pulumi.log.warn(str(finding))
+def check_other_stacks(topology: Topology, deployed: DeployedState, *, is_rebuilding: bool = False) -> None:
+    """Raise ``pulumi.RunError`` if a new cluster would use what belongs to another stack of the project.
+
+    What the files cannot decide is a warning, until the first update has finished.
+    """
+    if deployed.kubeconfig or is_rebuilding:
+        return
+    conflicts = list(find_conflicts(topology, project_folder()))
+    if not deployed.is_bootstrapped and any(finding.check for finding in conflicts):
+        raise validation_error(conflicts)
+    for finding in conflicts:
+        pulumi.log.warn(str(finding))
 
 
 async def require_free_endpoint(topology: Topology, ca: KeyPair | None, deployed: DeployedState) -> None:

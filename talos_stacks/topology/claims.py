@@ -1,47 +1,49 @@
-"""Find the names, addresses and machines that two stacks both claim."""
+"""Find what two stacks both claim outside their clusters. The models mark such keys as ``Exclusive``."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 
-from talos_stacks.findings import NOTHING, Finding, join_names, parse_path
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.findings import NOTHING, Finding, Path, join_names
+from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.topology import Topology
+
+SHARED_WITH_STACK = "shared-with-stack"
+"""The id of the findings about something that is certainly the same in both stacks."""
+
+
+@dataclass(frozen=True)
+class _Claim:
+    path: Path
+    """The key, without list indexes and names."""
+    mark: Exclusive
+    value: str
 
 
 def duplicate_claims(ours: Topology, theirs: Topology) -> Iterator[Finding]:
-    """Report what two stacks claim, at the keys of ``ours``. They are warnings, as networks may share a range."""
-    stacks = f"both {ours.stack} and {theirs.stack}"
-    if ours.name == theirs.name:
-        yield Finding.at(("name",), ours.name, f"is the cluster name in {stacks}", "give each cluster its own name")
-    message = f"used in {stacks}"
-    taken = [address for addresses in _addresses(theirs).values() for address in addresses]
-    for path, addresses in _addresses(ours).items():
-        yield from _overlap(path, message, "change one of them, unless the networks are separate", addresses, taken)
-    our_machines = PLATFORMS[ours.platform.kind].claims(ours)
-    their_machines = PLATFORMS[theirs.platform.kind].claims(theirs)
-    for path in sorted(our_machines.keys() & their_machines.keys()):
-        yield from _overlap(path, message, "give each machine its own", our_machines[path], their_machines[path])
+    """Report what two stacks claim, at the keys of ``ours``. A waiver in either of them accepts what is certain."""
+    taken = {(claim.mark.thing, claim.value) for claim in _claims(theirs, theirs)}
+    common: dict[tuple[Path, Exclusive], list[str]] = {}
+    for claim in _claims(ours, ours):
+        if (claim.mark.thing, claim.value) in taken:
+            common.setdefault((claim.path, claim.mark), []).append(claim.value)
+    waived = {waiver.path for waiver in (*ours.waivers, *theirs.waivers) if waiver.check == SHARED_WITH_STACK}
+    for (path, mark), values in common.items():
+        message = f"{join_names(values, limit=1)} used in both {ours.stack} and {theirs.stack}"
+        if mark.unless:
+            yield Finding.at(path, NOTHING, message, f"change one of them, unless {mark.unless}")
+        elif not waived & {None, ".".join(map(str, path))}:
+            finding = Finding.at(path, NOTHING, message, f"give each stack its own {mark.thing}")
+            yield replace(finding, check=SHARED_WITH_STACK)
 
 
-def _overlap(path: str, message: str, hint: str, ours: Sequence[str], theirs: Sequence[str]) -> Iterator[Finding]:
-    if common := [value for value in ours if value in theirs]:
-        yield Finding.at(parse_path(path), NOTHING, f"{join_names(common, limit=1)} {message}", hint)
-
-
-def _addresses(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """Return a stack's addresses by key. Clusters can share a load balancer, so its port is part of the address."""
-    nodes = [str(address) for node in topology.nodes for address in node.addresses]
-    vips = [str(address) for address in topology.network.vips]
-    access = topology.remote_access
-    return {
-        "nodes.address": nodes,
-        "network.vip": vips,
-        "endpoint": [] if str(topology.endpoint.address) in (*nodes, *vips) else _endpoint_addresses(topology),
-        "remoteAccess.kubernetesUrl": [access.kubernetes_url.host_port.lower()] if access.kubernetes_url else [],
-        "remoteAccess.talosEndpoints": [endpoint.host_port.lower() for endpoint in access.talos_endpoints],
-    }
-
-
-def _endpoint_addresses(topology: Topology) -> list[str]:
-    """Return the endpoint, and its bare address if a program such as kube-vip may put that on a node."""
-    floating = [str(topology.unexplained_endpoint)] if topology.unexplained_endpoint else []
-    return [*floating, topology.endpoint.host_port.lower()]
+def _claims(section: Model, topology: Topology, path: Path = ()) -> Iterator[_Claim]:
+    for name, field in type(section).model_fields.items():
+        here, value = (*path, field.alias or name), getattr(section, name)
+        items = value.values() if isinstance(value, dict) else value if isinstance(value, tuple) else [value]
+        for mark in field.metadata:
+            if isinstance(mark, Exclusive):
+                named = mark.values(section, topology) if mark.values else items
+                yield from (_Claim(here, mark, str(item)) for item in named if item is not None)
+        for item in items:
+            if isinstance(item, Model):
+                yield from _claims(item, topology, here)

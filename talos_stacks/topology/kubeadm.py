@@ -1,11 +1,11 @@
 """The existing kubeadm cluster in a migration, whose machines are replaced by Talos nodes one at a time."""
 
-from typing import ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
 from talos_stacks.findings import Path
-from talos_stacks.topology.model import Model
+from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.types import Address, Domain, Name, OpenStackId, Text
 
 
@@ -28,9 +28,9 @@ class KubeadmNode(Model):
     """The name of the machine's Node in Kubernetes."""
     role: Literal["controlplane", "worker"] = Field(examples=["worker"])
     """Whether the machine is a control plane node, which runs etcd and the API server, or a worker."""
-    address: Address = Field(examples=["192.168.1.141", "192.0.2.1"])
+    address: Annotated[Address, Exclusive("kubeadm machine")] = Field(examples=["192.168.1.141", "192.0.2.1"])
     """The machine's IPv4 address. For a control plane node, this is its advertise address."""
-    server: OpenStackId | None = None
+    server: Annotated[OpenStackId | None, Exclusive("server")] = None
     """The ID of the machine's OpenStack server, so that the update can stop it. If omitted, you are asked to power
     the machine off."""
 

@@ -2,12 +2,13 @@
 
 import re
 from collections.abc import Iterator
+from posixpath import normpath
 from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field
 
 from talos_stacks.findings import Path
-from talos_stacks.topology.model import Data, Model, reject
+from talos_stacks.topology.model import Data, Exclusive, Model, reject
 from talos_stacks.topology.types import Flag, Name, Text, distinct, matching, text, typed
 from talos_stacks.utilities.trees import walk
 
@@ -87,7 +88,9 @@ class Gitops(Model):
     """The GitOps tool. It must be installed by one of the charts or folders."""
     repository: Annotated[str, *typed(_parse_git, "ssh://git@git.example.net/platform/clusters", _GIT)]
     """The Git repository URL. An ssh:// URL is read with the private key in the stack secret `gitopsKey`."""
-    path: Text = Field(examples=["clusters/staging"])
+    path: Annotated[Text, Exclusive("GitOps directory", lambda gitops, _: [gitops.directory])] = Field(
+        examples=["clusters/staging"]
+    )
     """The directory in the repository to sync."""
     revision: Text = Field(examples=["main"])
     """A branch name, a full commit hash, or a full reference such as refs/tags/v1.2.0."""
@@ -100,6 +103,12 @@ class Gitops(Model):
     def is_over_ssh(self) -> bool:
         """Whether the repository needs an SSH key."""
         return self.repository.startswith("ssh:")
+
+    @property
+    def directory(self) -> str:
+        """The synced directory and its revision, in one spelling for SSH and HTTPS."""
+        repository = re.sub(r"^\w+://([^/@]+@)?|(\.git)?/*$", "", self.repository.lower())
+        return f"{normpath(self.path.strip('/'))} of {repository} at {self.revision.removeprefix('refs/heads/')}"
 
     @property
     def reference(self) -> dict[str, str]:

@@ -1,6 +1,7 @@
 """The base class of the topology models: frozen, with camelCase keys, and rejecting unknown keys."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from typing import Any, NoReturn
 
 from pydantic import BaseModel, ConfigDict
@@ -19,6 +20,21 @@ class Model(BaseModel):
         hide_input_in_errors=True,
         json_schema_serialization_defaults_required=False,
     )
+
+
+@dataclass(frozen=True)
+class Exclusive:
+    """Marks a key that names something outside the cluster, which only one stack may use. A copy must change it."""
+
+    thing: str
+    """What the key names. All keys that name the same kind of thing are compared with each other."""
+    values: Callable[[Any, Any], Iterable[object]] | None = None
+    """Returns what is named, from the key's section and the topology, if the key's value alone does not say it."""
+    unless: str = ""
+    """When equal values are different things. If the stack files cannot tell, a shared value is only a warning."""
+
+
+ADDRESS = Exclusive("address", unless="the networks are separate")
 
 
 def reject(message: str, hint: str, *, hidden: bool = False, also: tuple[str, ...] = ()) -> NoReturn:

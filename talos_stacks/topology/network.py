@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.ip_families import Addresses
-from talos_stacks.topology.model import Model
+from talos_stacks.topology.model import ADDRESS, Model
 from talos_stacks.topology.types import AnyNetwork, Domain, Flag, Integer, Interface, OneOrMany, distinct
 from talos_stacks.topology.zone_network import Site
 
@@ -47,7 +47,7 @@ class ClusterNetwork(Site):
     nodes: Annotated[tuple[AnyNetwork, ...], OneOrMany()] = Field(min_length=1, examples=["192.168.1.0/24"])
     """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses from
     these networks."""
-    vip_given: Addresses | None = Field(default=None, alias="vip")
+    vip_given: Annotated[Addresses | None, ADDRESS] = Field(default=None, alias="vip")
     """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
     dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over separately.
     """

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import ClassVar, Literal, Self, cast
+from typing import Annotated, Any, ClassVar, Literal, Self, cast
 
 from pydantic import Field, PrivateAttr
 
@@ -12,20 +12,28 @@ from talos_stacks.topology.disk_encryption import DiskEncryption
 from talos_stacks.topology.extra_links import LinkName, OtherLink
 from talos_stacks.topology.ip_families import Addresses
 from talos_stacks.topology.link import Link
-from talos_stacks.topology.model import Data, Model
+from talos_stacks.topology.model import ADDRESS, Data, Exclusive, Model
 from talos_stacks.topology.role import ROLES, MachineType, Role, RoleName
 from talos_stacks.topology.types import Domain, Flag, Interface, Name
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, SlottedDisk
 
 
+def _server_name(node: "Node", topology: Any) -> list[str]:
+    """A cloud allows two servers of one name, but its cloud controller manager then finds neither."""
+    return [f"{node.name} in {scope}"] if (scope := topology.platform.server_scope) else []
+
+
+_SERVER_NAME = Exclusive("server name", _server_name, unless="the projects are separate")
+
+
 class Node(Model):
     """A cluster node."""
 
-    name: Name = Field(examples=["talos-worker-01", "unnamed"])
+    name: Annotated[Name, _SERVER_NAME] = Field(examples=["talos-worker-01", "unnamed"])
     """The node's hostname, which is also its identity: a different name is a different node."""
     role: RoleName = Field(examples=["worker"])
     """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
-    addresses: Addresses = Field(alias="address", examples=["192.168.1.121", "192.0.2.1"])
+    addresses: Annotated[Addresses, ADDRESS] = Field(alias="address", examples=["192.168.1.121", "192.0.2.1"])
     """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config. The
     node is reached at the first one."""
     zone: Name | None = None
@@ -174,6 +182,11 @@ class Platform(Model):
     def talos_platform(self) -> str:
         """Talos's name for the platform of a new machine's boot image and installer."""
         return self.image_platform
+
+    @property
+    def server_scope(self) -> str | None:
+        """Where the cloud controller manager searches for a node's server by its name."""
+        return None
 
     @property
     def kept_talos_platforms(self) -> tuple[str, ...]:

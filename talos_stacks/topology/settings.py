@@ -1,5 +1,6 @@
 """The smaller sections of the stack file: versions, secrets, images, API server, rollout, firewall and waivers."""
 
+from posixpath import normpath
 from typing import Annotated, Any, Literal, get_args
 
 from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_validator
@@ -9,7 +10,7 @@ from talos_stacks.topology.contract_raise import DefaultName, PartName
 from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.health_checks import HealthCheck, OrPresetName, WorkloadCheck
 from talos_stacks.topology.image_source import Customization, InstallerName, InstallerTag, Repository, SchematicId
-from talos_stacks.topology.model import Model, reject
+from talos_stacks.topology.model import Exclusive, Model, reject
 from talos_stacks.topology.predecessors import Predecessors
 from talos_stacks.topology.talos_access import TalosRole
 from talos_stacks.topology.types import (
@@ -89,13 +90,23 @@ class Rotations(Model):
         return bool(self.talos or self.kubernetes or self.token)
 
 
+MACHINE_SECRETS_KEY = "machineSecrets"
+"""The stack secret that holds a whole secrets.yaml. `secrets.importFrom` can name it in place of a file."""
+
+
+def _imported_file(secrets: "Secrets", _: object) -> list[str]:
+    """Each stack has a secret `machineSecrets` of its own."""
+    source = secrets.import_from
+    return [normpath(source)] if source and source != MACHINE_SECRETS_KEY else []
+
+
 class Secrets(Model):
     """The source of the machine secrets when the cluster is created. They are stored only in the Pulumi state."""
 
     generate: Flag = False
     """Generate new machine secrets when the cluster is created. Defaults to true without a `secrets` section, or with
     only `rotations` in it. Otherwise, set either this or `importFrom`."""
-    import_from: Text | None = None
+    import_from: Annotated[Text | None, Exclusive("source of machine secrets", _imported_file)] = None
     """Import the machine secrets once, from a secrets.yaml, a kubeadm PKI directory or the stack secret named
     `machineSecrets`. Paths are relative to the project."""
     rotations: Rotations = Rotations()
@@ -316,18 +327,24 @@ class Backup(Model):
 
     recipients: Annotated[tuple[AgeRecipient, ...], AfterValidator(distinct)] = Field(min_length=1)
     """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""
-    to: SnapshotLocation
+    to: Annotated[SnapshotLocation, Exclusive("backup location", lambda backup, _: [backup.location])]
     """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix."""
     endpoint: Text | None = Field(default=None, examples=["https://s3.example.net"])
     """The URL of an S3-compatible service. Defaults to Amazon S3."""
     region: Text | None = None
     """The region of the S3 bucket."""
 
+    @property
+    def location(self) -> str:
+        """The value of ``to`` in one spelling, with the service that has the bucket."""
+        place = "s3://" + normpath(self.to.removeprefix("s3://")) if self.to.startswith("s3://") else normpath(self.to)
+        return f"{place} at {self.endpoint.rstrip('/')}" if self.endpoint else place
+
 
 class Bootstrap(Model):
     """How etcd is bootstrapped when the cluster is created."""
 
-    recover_from: Text = Field(examples=["backups/homelab.db.age"])
+    recover_from: Annotated[Text, Exclusive("snapshot")] = Field(examples=["backups/homelab.db.age"])
     """A snapshot to restore when the cluster is created: a file relative to the project, or s3://bucket/key. It has no
     effect on an existing cluster."""
 

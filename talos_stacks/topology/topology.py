@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Annotated, Any
 
@@ -16,7 +17,7 @@ from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode
 from talos_stacks.topology.link import Link
 from talos_stacks.topology.manifests import Manifests
 from talos_stacks.topology.migration import Migration
-from talos_stacks.topology.model import Data, Model
+from talos_stacks.topology.model import ADDRESS, Data, Exclusive, Model
 from talos_stacks.topology.network import ClusterNetwork
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.quorum import Loss
@@ -70,10 +71,21 @@ IMAGE_FACTORY = "https://factory.talos.dev"
 
 
 # Create a Topology only with ``load``, which also runs the rules. Other code assumes that they hold.
+def _endpoint_addresses(topology: Topology, _: object) -> list[str]:
+    """Return an endpoint that is no node or VIP, and its bare address if a program such as kube-vip may hold that."""
+    nodes = (address for node in topology.nodes for address in node.addresses)
+    if topology.endpoint.address in (*nodes, *topology.network.vips):
+        return []
+    floating = [str(topology.unexplained_endpoint)] if topology.unexplained_endpoint else []
+    return [*floating, topology.endpoint.host_port.lower()]
+
+
 class Topology(Model):
     """A Talos cluster."""
 
-    name: Name = Field(examples=["homelab"])
+    name: Annotated[Name, Exclusive("name", unless="the clusters share no platform and no kubeconfig")] = Field(
+        examples=["homelab"]
+    )
     """The cluster's name, as used in the machine configs and in the names of platform resources."""
     versions: Versions
     """The Talos and Kubernetes versions and the config contract. All are required, so that no version depends on a
@@ -85,7 +97,9 @@ class Topology(Model):
     imported: Flag = False
     """The cluster ran before this stack, so the checks accept settings that work but that a new cluster should not
     have. `talos-stacks import` and `kubeadm transcribe` write this key, and `secrets.importFrom` implies it."""
-    endpoint_given: EndpointValue | None = Field(default=None, alias="endpoint")
+    endpoint_given: Annotated[EndpointValue | None, replace(ADDRESS, values=_endpoint_addresses)] = Field(
+        default=None, alias="endpoint"
+    )
     """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the only
     control plane node."""
     network: ClusterNetwork

@@ -23,7 +23,8 @@ def test_stacks_sharing_name_and_addresses_cause_warnings(checkout: Path, run: R
     code, out, err = run("check")
     assert (code, out) == (0, "copy: no findings\nlab: no findings\nproject: no findings, 3 warnings\n")
     assert err.splitlines() == [
-        "warning: project: name: lab is the cluster name in both copy and lab; give each cluster its own name",
+        "warning: project: name: lab used in both copy and lab; change one of them, unless the clusters share no"
+        " platform and no kubeconfig",
         "warning: project: nodes.address: 127.0.10.11 and 4 more used in both copy and lab; change one of them,"
         " unless the networks are separate",
         "warning: project: network.vip: 127.0.10.5 used in both copy and lab; change one of them,"
@@ -52,7 +53,7 @@ def test_duplicate_vm_id_warns_only_on_the_same_proxmox(checkout: Path, run: Run
     _, _, err = run("check")
     (line,) = err.splitlines()
     assert "project: nodes.vmId: 121 on https://pve.example.internal" in line
-    assert "and 2 more used in both copy and homelab; give each machine its own" in line
+    assert "and 2 more used in both copy and homelab; give each stack its own VM ID" in line
     elsewhere = {"192.168.1.": "192.168.7.", "pve.example.internal": "pve2.example.internal"}
     copy(checkout, "homelab", **{"name: homelab": "name: other"}, **elsewhere)
     assert run("check")[2] == ""

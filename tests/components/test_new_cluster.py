@@ -11,7 +11,7 @@ import pytest
 import yaml
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from talos_stacks.components.update import new_cluster
-from talos_stacks.components.update.new_cluster import require_free_endpoint, warn_of_other_stacks
+from talos_stacks.components.update.new_cluster import check_other_stacks, require_free_endpoint
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.clients.talos import address_map, tls
@@ -30,6 +30,7 @@ pytestmark = pytest.mark.slow
 VIP = "127.9.0.10"
 NODE = {"name": "cp-1", "role": "controlplane", "address": "127.9.0.21", "installDisk": {"serial": "S1"}}
 NETWORK = {"nodes": "127.9.0.0/24", "interface": "eth0"}
+RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 STACK = {
     "name": "two",
     "versions": dict(DEFAULT),
@@ -190,8 +191,38 @@ def test_preview_of_a_new_cluster_warns_of_the_vip_of_another_stack(warnings, tm
 
 def test_warning_ends_with_the_first_update_and_needs_a_stack_file(warnings, tmp_path, monkeypatch):
     monkeypatch.setattr(new_cluster, "project_folder", lambda: tmp_path)
-    warn_of_other_stacks(load(STACK, stack="two"), DeployedState(kubeconfig=("urn", "url")))
-    warn_of_other_stacks(load(STACK, stack="inline"), NEW)
+    check_other_stacks(load(STACK, stack="two"), DeployedState(kubeconfig=("urn", "url")))
+    check_other_stacks(load(STACK, stack="inline"), NEW)
     assert warnings == []
-    warn_of_other_stacks(load(STACK, stack="two"), DeployedState(is_bootstrapped=True))
+    check_other_stacks(load(STACK, stack="two"), DeployedState(is_bootstrapped=True))
     assert len(warnings) == 1
+
+
+@pytest.fixture
+def copied(tmp_path, monkeypatch):
+    """A copy of a stack with its own name and addresses, but the same place for its snapshots."""
+    backup = {"backup": {"to": "s3://snapshots/prod", "recipients": [RECIPIENT]}}
+    network = STACK["network"] | {"vip": "127.9.0.5"}
+    one = STACK | backup | {"name": "one", "network": network, "nodes": [NODE | {"address": "127.9.0.11"}]}
+    for name, cluster in {"one": one, "two": STACK | backup}.items():
+        (tmp_path / f"Pulumi.{name}.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": cluster}}))
+    (tmp_path / "patches").mkdir()
+    monkeypatch.setattr(new_cluster, "project_folder", lambda: tmp_path)
+    return STACK | backup
+
+
+def test_copy_with_the_backup_location_of_the_original_is_rejected(copied, tmp_path):
+    with pytest.raises(pulumi.RunError, match=r"backup.to: s3://snapshots/prod used in both two and one; .* \[shared-"):
+        run_program(lambda: Cluster("two", ClusterArgs(copied, folder=tmp_path)), stack="two", preview=True)
+
+
+def test_shared_location_blocks_no_deployed_cluster_no_rebuilt_state_and_no_waiver(copied, tmp_path, monkeypatch):
+    logged = []
+    monkeypatch.setattr(pulumi.log, "warn", logged.append)
+    check_other_stacks(load(copied, stack="two"), DeployedState(kubeconfig=("urn", "url")))
+    check_other_stacks(load(copied, stack="two"), NEW, is_rebuilding=True)
+    waived = copied | {"waivers": [{"check": "shared-with-stack", "path": "backup.to", "reason": "one bucket"}]}
+    run_program(lambda: Cluster("two", ClusterArgs(waived, folder=tmp_path)), stack="two", preview=True)
+    assert [line for line in logged if "in both" in line or "waiver" in line] == []
+    check_other_stacks(load(copied, stack="two"), DeployedState(is_bootstrapped=True))
+    assert "backup.to" in logged[-1]

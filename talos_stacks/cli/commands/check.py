@@ -45,7 +45,7 @@ The command checks:
     talosctl is on PATH
 
 Without --stack, it also reports patches for stacks, nodes and zones that do not exist. It then warns about
-patches that are empty for every node, and about addresses, VMs and names that two stacks share.
+patches that are empty for every node, and about addresses, VMs and other things that two stacks share.
 It also warns about a misnamed stack file, such as Pulumi.NAME.yml, and about a GitHub workflow that
 applies plans without checking their approval.
 Warnings go to stderr and do not affect the exit code.

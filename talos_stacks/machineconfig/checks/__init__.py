@@ -86,6 +86,7 @@ from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.topology import Topology
+from talos_stacks.topology.claims import SHARED_WITH_STACK
 
 S = TypeVar("S")
 
@@ -304,6 +305,7 @@ CHECKS: Mapping[str, str] = {
     talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
     "size": "Reserved: no platform passes the config as user data, so only `message-size` applies.",
     **CHANGE_CHECKS,
+    SHARED_WITH_STACK: "Reject a new cluster that uses the GitOps directory, backups or machines of another stack.",
     NODE_FAULT: "Reject a config that does not fit the hardware, or that does not take effect on the node.",
 }
 """The summary of every check, by id. These are the ids that a waiver can name."""
@@ -422,6 +424,6 @@ def check_all(
     errors = (_with_import_hint(topology, finding) for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
     # A waiver for Cilium may be meant for `doctor`, which reads the settings from the cluster.
-    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT, *cilium.COMPARISONS} if complete else ()
+    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT, SHARED_WITH_STACK, *cilium.COMPARISONS} if complete else ()
     warnings += tuple(check_narrow_waivers(topology, findings, completed=completed))
     return CheckResult((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)

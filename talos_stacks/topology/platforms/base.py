@@ -1,6 +1,6 @@
 """The description that each platform package provides: its models, rules, provider and boot images."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -46,8 +46,6 @@ class PlatformKind:
     """The stack secrets that the platform needs."""
     cluster_secrets: tuple[str, ...] = ()
     """The stack secrets with which in-cluster add-ons call the platform's API, if the stack has such add-ons."""
-    claims: Callable[[Topology], Mapping[str, Sequence[str]]] = lambda _: {}
-    """Returns the resources that two stacks cannot share, besides names and addresses, by stack file path."""
     api: ApiLocation | None = None
     """None if the stack file cannot choose the URL of the platform's API."""
     provider: PulumiProvider | None = None

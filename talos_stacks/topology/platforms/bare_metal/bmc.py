@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 from pydantic import Field, model_validator
 
-from talos_stacks.topology.model import Model, reject
+from talos_stacks.topology.model import Exclusive, Model, reject
 from talos_stacks.topology.types import Flag, Interface, matching, parse_https, parse_url, secret_name, typed
 
 _SYSTEM = r"/redfish/v1/Systems/[^/]+"
@@ -39,7 +39,11 @@ def _parse_ca(raw: object) -> str:
 class Bmc(Model):
     """A Redfish BMC. TLS is always verified: by `fingerprint`, by `ca`, or else by the system's CAs."""
 
-    url: Annotated[str, *typed(_parse_url, "https://10.0.0.21", r"https://.+")]
+    url: Annotated[
+        str,
+        *typed(_parse_url, "https://10.0.0.21", r"https://.+"),
+        Exclusive("BMC", lambda bmc, _: [bmc.url.lower().rstrip("/")]),
+    ]
     """The BMC's URL. If it manages several systems, add the path of this one, such as /redfish/v1/Systems/1."""
     username_secret: Annotated[str, *secret_name("bmcUsername")] = "bmcUsername"  # noqa: S105
     """The name of the stack secret that holds the user name."""

@@ -43,6 +43,5 @@ PLATFORM = PlatformKind(
     image_formats={"qcow2": "qcow2", "raw": "raw"},
     secrets=("openstackSecret",),
     import_obstacles=rules.import_obstacles,
-    claims=rules.exclusive_resources,
     reboots={"flavorName": "flavor"},
 )

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from talos_stacks.topology.model import Model
+from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.types import Integer, OpenStackId, Text
 from talos_stacks.topology.volume import VolumeName
@@ -33,7 +33,7 @@ class DataVolume(Model):
     """The volume's availability zone, for clouds that do not attach volumes across zones."""
     filesystem: Literal["xfs", "ext4"] = "xfs"
     """The filesystem to format the volume with."""
-    adopt: OpenStackId | None = None
+    adopt: Annotated[OpenStackId | None, Exclusive("volume")] = None
     """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
 
 
@@ -48,10 +48,10 @@ class OpenStackNode(Node):
     """The volume that the server boots from. Defaults to `platform.bootVolume`."""
     volumes: dict[VolumeName, DataVolume] = Field(default_factory=dict)
     """The node's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
-    adopt: OpenStackId | None = None
+    adopt: Annotated[OpenStackId | None, Exclusive("server")] = None
     """The ID of an existing server to import into the stack unchanged; requires `port`. Remove this key after the
     import."""
-    port: OpenStackId | None = None
+    port: Annotated[OpenStackId | None, Exclusive("port")] = None
     """The ID of an existing port with the node's address, such as a previous server's. By default, one is created."""
 
     @property

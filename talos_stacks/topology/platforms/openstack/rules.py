@@ -1,6 +1,6 @@
 """Validation rules for OpenStack."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology.kubeadm import machine_address_path
@@ -27,22 +27,6 @@ def load_balancer_addresses(topology: Topology) -> list[AnyAddress]:
     """Return the load balancer addresses that are in the servers' subnet."""
     nodes = topology.network.nodes
     return [address for address in topology.api_server.load_balancers if any(address in network for network in nodes)]
-
-
-def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """Return the ports, floating IP and server names that the stack uses exclusively.
-
-    Nova allows duplicate names, but the cloud controller manager then cannot find a node's server.
-    """
-    settings = _settings(topology)
-    floating = settings.floating_address
-    return {
-        "platform.gateway.address": [str(settings.gateway.address)] if settings.gateway else [],
-        "nodes.name": [f"{node.name} in {settings.region} of {settings.auth_url}" for node in topology.nodes],
-        "nodes.port": [node.port for _, node in _nodes(topology) if node.port],
-        "platform.vipPort": [port for port in [settings.vip_port] if port],
-        "platform.floatingAddress": [str(floating)] if floating else [],
-    }
 
 
 def check_credentials(topology: Topology) -> Iterator[Finding]:

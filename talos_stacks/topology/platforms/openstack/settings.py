@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import AfterValidator, Field
 
-from talos_stacks.topology.model import Model
+from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.node import Node, Platform, PortForwardMode
 from talos_stacks.topology.platforms.openstack.node import BootVolume, OpenStackNode
 from talos_stacks.topology.role import MachineType
@@ -44,7 +44,7 @@ class Subnet(Model):
 class FloatingGateway(Model):
     """The floating IP whose ports forward to the nodes. It needs Neutron's port forwarding extension."""
 
-    address: Address = Field(examples=["203.0.113.20"])
+    address: Annotated[Address, Exclusive("floating IP")] = Field(examples=["203.0.113.20"])
     """An unattached floating IP of the project. Create it in advance, because it is part of the node certificates."""
 
 
@@ -113,11 +113,13 @@ class OpenStackSettings(Platform):
     """Allow pod addresses on the servers' ports, for a CNI that does not tunnel, such as Cilium with native routing."""
     load_balancer: Flag = False
     """Create a load balancer for the Kubernetes API, at the address in `apiServer.loadBalancers`."""
-    load_balancer_pool: OpenStackId | None = None
+    load_balancer_pool: Annotated[OpenStackId | None, Exclusive("load balancer pool")] = None
     """The ID of an existing load balancer pool, such as a kubeadm cluster's, to add the control plane nodes to."""
-    vip_port: OpenStackId | None = None
+    vip_port: Annotated[OpenStackId | None, Exclusive("port")] = None
     """The ID of an existing port that reserves `network.vip`. By default, one is created."""
-    floating_address: Address | None = Field(default=None, examples=["203.0.113.10"])
+    floating_address: Annotated[Address | None, Exclusive("floating IP")] = Field(
+        default=None, examples=["203.0.113.10"]
+    )
     """A floating IP of the project to attach to the load balancer or, without one, to the VIP."""
     gateway: FloatingGateway | None = None
     """The floating IP for the port forwards of `talosApi`."""
@@ -130,6 +132,11 @@ class OpenStackSettings(Platform):
             return {"applicationCredentialId": self.application_credential or ""}
         domains = dict.fromkeys(("userDomainName", "projectDomainName"), self.user.domain)
         return {"userName": self.user.name, "tenantName": self.user.project, **domains}
+
+    @property
+    def server_scope(self) -> str:
+        """The region. The stack file does not name the project of an application credential."""
+        return f"{self.region} of {self.auth_url}"
 
     @property
     def gateway_addresses(self) -> tuple[IPv4Address, ...]:

@@ -38,7 +38,6 @@ PLATFORM = PlatformKind(
     provider=PROVIDER,
     image_formats={"qcow2": "import", "raw": "import", "iso": "iso"},
     secrets=("proxmoxApiToken",),
-    claims=rules.exclusive_resources,
     migrates=True,
     reboots={
         "agent": "images",

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import AfterValidator, Field
 
 from talos_stacks.findings import Path, did_you_mean
-from talos_stacks.topology.model import Model, reject
+from talos_stacks.topology.model import Exclusive, Model, reject
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.pasted_text import AsciiName, Bridge
 from talos_stacks.topology.types import Flag, Integer, Mac, matching, text, typed
@@ -135,7 +135,7 @@ class NetworkDevice(Model):
     """The bridge to attach the device to. Defaults to the node's `bridge`."""
     vlan: Vlan | None = None
     """The VLAN tag. By default, the device is untagged."""
-    mac: Mac | None = None
+    mac: Annotated[Mac | None, Exclusive("MAC address")] = None
     """The device's MAC address. By default, Proxmox VE generates one."""
 
 
@@ -179,7 +179,11 @@ class ProxmoxNode(Node):
     """The fixed memory size in MiB. Talos needs at least 2048 on a control plane node, and 1024 on a worker."""
     disk_size: Annotated[Integer, Field(ge=1)] = 32
     """The system disk size in GiB. Talos needs at least 10, or 5 with `ephemeral`. The disk can only grow."""
-    vm_id: Annotated[Integer, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
+    vm_id: Annotated[
+        Integer,
+        Field(ge=100, le=999_999_999),
+        Exclusive("VM ID", lambda node, topology: topology.platform.on_server(node.vm_id)),
+    ] = Field(default_factory=_last_octet)
     """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
     host: AsciiName | None = None
     """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
@@ -193,7 +197,7 @@ class ProxmoxNode(Node):
     """Host PCI devices to pass through to the VM."""
     volumes: dict[VolumeName, DataDisk] = Field(default_factory=dict)
     """Data disks by name. They belong to the VM and are deleted with it."""
-    mac: Mac | None = None
+    mac: Annotated[Mac | None, Exclusive("MAC address")] = None
     """The MAC address of eth0, for when a switch or DHCP server needs a fixed one. By default, Proxmox VE generates
     one."""
     network_devices: Annotated[tuple[NetworkDevice, ...], Field(max_length=31)] = ()

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.releases.talos_features import enrolls_secure_boot_keys
@@ -84,21 +84,6 @@ def check_dhcp_reservations(topology: Topology) -> Iterator[Finding]:
     if topology.platform.leases:
         message = "makes node addresses depend on DHCP, and a node that loses its reservation becomes unreachable"
         yield Finding.at(("platform", "dhcp"), True, message, "keep each reservation for as long as its node exists")
-
-
-def vm_ids(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """Return the VM IDs that the stack uses in its Proxmox cluster."""
-    settings = topology.platform
-    endpoint = settings.endpoint.rstrip("/") if isinstance(settings, ProxmoxSettings) else ""
-    return {"nodes.vmId": [f"{node.vm_id} on {endpoint}" for _, node in _nodes(topology)]}
-
-
-def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """Return the VM IDs and the explicitly named pool, which no other stack in the Proxmox cluster can have."""
-    settings = topology.platform
-    if not isinstance(settings, ProxmoxSettings) or settings.pool is None:
-        return vm_ids(topology)
-    return {**vm_ids(topology), "platform.pool": [f"{settings.pool} on {settings.endpoint.rstrip('/')}"]}
 
 
 def check_shared_datastores(topology: Topology) -> Iterator[Finding]:

@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import AfterValidator, Field
 
-from talos_stacks.topology.model import reject
+from talos_stacks.topology.model import Exclusive, reject
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.pasted_text import AsciiName, Bridge
 from talos_stacks.topology.platforms.proxmox.node import (
@@ -83,7 +83,7 @@ class ProxmoxSettings(Platform):
     """The VLAN tag for each VM's primary network device. By default, it is untagged. A node can override it."""
     dhcp: Flag = False
     """Get each node's address from a DHCP reservation for its `mac`. By default, a cloud-init drive sets it."""
-    pool: Pool | None = None
+    pool: Annotated[Pool | None, Exclusive("pool", lambda settings, _: settings.on_server(settings.pool))] = None
     """The resource pool to create for the VMs, which must not exist yet. Its name starts with a letter. Defaults
     to the cluster name."""
     cpu: Cpu = "x86-64-v2-AES"
@@ -106,6 +106,10 @@ class ProxmoxSettings(Platform):
     def leases(self) -> bool:
         """Whether ``dhcp`` is set."""
         return self.dhcp
+
+    def on_server(self, name: object) -> list[str]:
+        """Qualify the name of a VM or a pool, if there is one, with its Proxmox VE cluster."""
+        return [f"{name} on {self.endpoint.rstrip('/')}"] if name else []
 
     def pool_of(self, cluster_name: str) -> str:
         """Return the name of the stack's resource pool."""

@@ -44,6 +44,5 @@ PLATFORM = PlatformKind(
     secrets=("scalewayAccessKey", "scalewaySecretKey"),
     cluster_secrets=("scalewayClusterAccessKey", "scalewayClusterSecretKey"),
     import_obstacles=rules.import_obstacles,
-    claims=rules.exclusive_resources,
     reboots={"type": "type"},
 )

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from talos_stacks.findings import Path
-from talos_stacks.topology.model import Model
+from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.pasted_text import AsciiName
 from talos_stacks.topology.types import Integer, matching, typed
@@ -33,7 +33,7 @@ class BlockVolume(Model):
     """The volume size in GB, which must differ from the node's other block volumes. It can only grow."""
     iops: Literal[5000, 15000] = 5000
     """The volume's I/O operations per second."""
-    adopt: Id | None = None
+    adopt: Annotated[Id | None, Exclusive("volume")] = None
     """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
 
 
@@ -47,11 +47,11 @@ class FilesystemVolume(BlockVolume):
 class Instance(Model):
     """The IDs of an existing Instance and of the resources that belong only to it."""
 
-    id: Id
+    id: Annotated[Id, Exclusive("Instance")]
     """The Instance ID, from `scw instance server list`."""
-    private_nic: Id
+    private_nic: Annotated[Id, Exclusive("private NIC")]
     """The ID of the Instance's private NIC, from `scw instance private-nic list`."""
-    address: Id
+    address: Annotated[Id, Exclusive("reserved address")]
     """The ID of the Instance's reserved private address, from `scw ipam ip list`."""
 
 

@@ -1,13 +1,12 @@
 """Validation rules for Scaleway."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path, join_names
 from talos_stacks.topology.platforms.base import missing_ids, not_importable
 from talos_stacks.topology.platforms.scaleway.node import ScalewayNode, volume_entries
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings, is_zone_name, region_of
-from talos_stacks.topology.port_forwards import forwarded_addresses
 from talos_stacks.topology.topology import Topology
 
 _RESERVED_PER_END = 2
@@ -33,20 +32,6 @@ def load_balancer_addresses(topology: Topology) -> list[IPv4Address]:
     """Return the load balancer addresses that are in the private network."""
     addresses = (address for address in topology.api_server.load_balancers if isinstance(address, IPv4Address))
     return [address for address in addresses if topology.network.network_of(address)]
-
-
-def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """Return the public address, gateway ports, bucket and Instance names that the stack uses exclusively.
-
-    The cloud controller manager searches all zones for a name, and fails if it finds two Instances.
-    """
-    settings = _settings(topology)
-    return {
-        "platform.talosApi.open": list(forwarded_addresses(topology).values()) if settings.port_forward_mode else [],
-        "platform.gateway.ip": [settings.gateway.ip] if settings.gateway.ip else [],
-        "platform.imageBucket": [settings.bucket_of(topology.name)],
-        "nodes.name": [f"{node.name} in project {settings.project}" for node in topology.nodes],
-    }
 
 
 def check_no_vip(topology: Topology) -> Iterator[Finding]:

@@ -1,17 +1,19 @@
 """The platform settings for Scaleway. Instances boot a Talos disk image in a private network."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address
 from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field
 
-from talos_stacks.topology.model import Model
+from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.node import Node, Platform, PortForwardMode
 from talos_stacks.topology.pasted_text import AsciiName
 from talos_stacks.topology.platforms.scaleway.node import BlockVolume, FilesystemVolume, Id, RootVolume, ScalewayNode
+from talos_stacks.topology.port_forwards import forwarded_addresses
 from talos_stacks.topology.role import MachineType
+from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import Address, StackName, matching, typed
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, Volume
 
@@ -37,12 +39,16 @@ def is_zone_name(name: str) -> bool:
     return re.fullmatch(_ZONE, name) is not None
 
 
+def _gateway_ports(forwards: "TalosApi", topology: Topology) -> Iterable[str]:
+    return forwarded_addresses(topology).values() if forwards.open else ()
+
+
 class Gateway(Model):
     """The public gateway, which is the only route into and out of the private network."""
 
     address: Address = Field(examples=["203.0.113.10"])
     """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
-    ip: Id | None = None
+    ip: Annotated[Id | None, Exclusive("public address")] = None
     """The ID of the public address, from `scw vpc-gw ip create`. Required to create a gateway, and not allowed with
     `platform.foundation` or `platform.privateNetwork`."""
     type: AsciiName = "VPC-GW-S"
@@ -54,7 +60,7 @@ class Gateway(Model):
 class TalosApi(Model):
     """Gateway port forwards for reaching the nodes from outside. `firewall` limits who can use them."""
 
-    open: PortForwardMode = False
+    open: Annotated[PortForwardMode, Exclusive("gateway port", _gateway_ports)] = False
     """When the port forwards are open: always (true), only during a command (during-up), or never
     (false). With false, nodes are reached at their private addresses."""
 
@@ -124,7 +130,9 @@ class ScalewaySettings(Platform):
     """The Talos platform of the boot images and installers. scaleway needs the metadata service, which requires a
     public address. Without this key, an existing Instance keeps its platform. With it, each changes at its next Talos
     upgrade."""
-    image_bucket: Bucket | None = None
+    image_bucket: Annotated[
+        Bucket | None, Exclusive("bucket", lambda settings, topology: [settings.bucket_of(topology.name)])
+    ] = None
     """The name of the bucket to create for importing boot images. Defaults to <cluster>-images-<start of the project
     ID>, because bucket names are global."""
 
@@ -132,6 +140,11 @@ class ScalewaySettings(Platform):
     def talos_platform(self) -> str:
         """The value of ``bootImage``."""
         return self.boot_image
+
+    @property
+    def server_scope(self) -> str:
+        """The project, in all its zones."""
+        return f"project {self.project}"
 
     @property
     def kept_talos_platforms(self) -> tuple[str, ...]:
