@@ -81,7 +81,6 @@ config:
       default: { extensions: [siderolabs/intel-ucode, siderolabs/intel-ice-firmware] }
     rollout:
       workersAtOnce: 2 # set 1 unless every Ceph pool's failureDomain is the zone; Rook drains one domain at a time
-      healthChecks: [rook-ceph] # runs only around a drain, so the first `up` does not need Ceph
     platform:
       kind: bare-metal
       link: # an LACP bond of two ports, with the node network as a VLAN on it

@@ -34,7 +34,6 @@ EXISTING = {
     "lifecycle/node/leftover_cordons.py:remove_leftover_cordons",
     "lifecycle/node/losses.py:find_kept_mounts",
     "lifecycle/node/staged_config.py:uncordon_node",
-    "lifecycle/node/unchecked_systems.py:describe_unchecked_systems",
     "lifecycle/rollout/health.py:find_vip_holders",
     "lifecycle/talos_upgrade/rollback_hint.py:_read_status",
     "lifecycle/talos_upgrade/run.py:_is_same_boot",

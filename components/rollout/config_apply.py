@@ -64,7 +64,7 @@ class ConfigHooks(NodeHooks):
         await self._wait_for_response(node)
         operation = NodeOperation(node, StepKind.CONFIG, self._prepare_apply, config=config)
         operation.change = await self._pairs.describe(operation, lambda name: [self._registry.applies.get(name)])
-        operation.interrupted = await self._preparation.left_drained()
+        operation.interrupted = await self._preparation.interrupted()
         return operation
 
     async def _has_config_already(self, node: Node, config: str) -> bool:

@@ -9,7 +9,6 @@ import pulumi
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.quorum import is_outage_accepted
-from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
@@ -163,7 +162,7 @@ class MachineHooks(NodeHooks):
         """Add the steps that share the operation's drain, and its place in the rollout."""
         node = operation.node
         await self._preparation.prepare_cluster()
-        operation.interrupted = await self._preparation.left_drained()
+        operation.interrupted = await self._preparation.interrupted()
         if takes_down:
             await self._pairs.share_drain(operation, await self._steps_after_power_off(node))
         if StepKind.UPGRADE in operation.shared:
@@ -195,7 +194,7 @@ class MachineHooks(NodeHooks):
 
         task = Outage(**outage_fields(self._topology, operation.node, self._control_planes))
         if operation.prior.was_serving:  # The checks have passed before the drain, and need not pass without the node.
-            task = replace(task, health_checks=HealthChecks())
+            task = replace(task, health_checks=task.health_checks.passed())
         disk_sizes = self._growing[operation.node.name]
         return VolumeGrowth(task, disk_sizes, await self._credentials(), self._wait_options.report)
 

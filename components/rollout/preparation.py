@@ -53,10 +53,6 @@ class Preparation(RolloutPart):
         """Return the nodes that an interrupted update has drained."""
         return await self._preflight.interrupted()
 
-    async def left_drained(self) -> Sequence[str]:
-        """Return the nodes that an interrupted update has drained, if health checks may need them back first."""
-        return await self.interrupted() if self._topology.rollout.health_checks else ()
-
     async def prepare_cluster(self) -> None:
         """Open the firewalls for the joining nodes, and remove the dead retiring ones."""
         await self._cluster_prepared()

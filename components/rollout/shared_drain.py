@@ -13,7 +13,6 @@ import pulumi
 from talos_stacks.clients.talos import ApplyMode, Code, TalosError
 from talos_stacks.health.polling import label
 from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.early_config import MARK, running_early_config, unstage
@@ -177,7 +176,7 @@ class SharedDrain(RolloutPart):
 
 def _within(operation: NodeOperation, task: T) -> T:
     """Drop the health checks once the node is drained. They have passed before, and need not pass without it."""
-    return replace(task, health_checks=HealthChecks()) if operation.prior.was_serving else task
+    return replace(task, health_checks=task.health_checks.passed()) if operation.prior.was_serving else task
 
 
 def _warn_of_second_reboot(node: Node, reason: str) -> None:

@@ -1,4 +1,4 @@
-"""The checks of the workload at the end of an update, and the warning about systems without a health check."""
+"""The checks of the workload at the end of an update."""
 
 import contextlib
 from collections.abc import AsyncIterator
@@ -46,19 +46,11 @@ class WorkloadGate(RolloutPart):
                 # A retirement follows this wait, and may be what repairs the damage of an earlier update.
                 will_retire = any(node.name in self._state.memberships for node in self._topology.retiring)
                 await recovery.finish(recovery.changed if will_retire else recovery.changed | members, members)
-            has_checks = self._replaced and self._topology.rollout.health_checks
-            if has_checks and not await self._probe.find_unhealthy(self._topology.nodes):
+            if self._replaced and not await self._probe.find_unhealthy(self._topology.nodes):
                 async with self._machine_node(self._replaced[-1]) as machine_node:
                     await machine_node.wait_for_workload()
         except NotReady as error:
             raise pulumi.RunError(str(error)) from None
-
-    async def warn_about_unchecked_systems(self) -> None:
-        """Warn about each replicated system in the cluster that no check waits for."""
-        from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
-
-        for message, hint in await describe_unchecked_systems(self._topology, await self._credentials()) or ():
-            pulumi.log.warn(f"{message}; {hint}")
 
     async def _warn_about_erased_disks(self) -> None:
         from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks

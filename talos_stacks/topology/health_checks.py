@@ -58,6 +58,8 @@ class HealthCheck(Model):
 
     preset: Preset | None = None
     """A built-in check. Its name alone is a complete entry."""
+    enabled: Flag = True
+    """Run this check. With `false`, a preset does not run although the cluster has its system."""
     api_version: ApiVersion | None = None
     """The API group and version of the objects."""
     kind: Kind | None = None

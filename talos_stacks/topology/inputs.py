@@ -481,6 +481,8 @@ class HealthCheckArgs:
 
     preset: Literal["rook-ceph", "longhorn", "cloudnative-pg"] | None = None
     """A built-in check. Its name alone is a complete entry."""
+    enabled: bool | None = None
+    """Run this check. With `false`, a preset does not run although the cluster has its system."""
     api_version: str | None = field(default=None, metadata={"key": "apiVersion"})
     """The API group and version of the objects."""
     kind: str | None = None
@@ -1046,8 +1048,8 @@ class RolloutArgs:
     health_checks: Sequence[Literal["rook-ceph", "longhorn", "cloudnative-pg"] | HealthCheckArgs] | None = field(
         default=None, metadata={"key": "healthChecks"}
     )
-    """What must be healthy before a node is drained and after it is back: rook-ceph, longhorn, cloudnative-pg, or
-    your own conditions on Kubernetes objects."""
+    """Your own conditions on Kubernetes objects, which must hold before a node is drained and after it is back. The
+    presets rook-ceph, longhorn and cloudnative-pg run without an entry; list one only to narrow or disable it."""
     health_check_timeout: int | None = field(default=None, metadata={"key": "healthCheckTimeout"})
     """How long to wait for the health checks before or after one node, in seconds."""
     workload_check: WorkloadCheckArgs | None = field(default=None, metadata={"key": "workloadCheck"})

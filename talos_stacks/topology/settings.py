@@ -299,8 +299,8 @@ class Rollout(Model):
     """How long a node has to prove a change of its links, addresses, routes or firewall before Talos reverts it, in
     seconds, at least 10. With 0, such changes are applied permanently at once."""
     health_checks: tuple[Annotated[HealthCheck, OrPresetName()], ...] = ()
-    """What must be healthy before a node is drained and after it is back: rook-ceph, longhorn, cloudnative-pg, or
-    your own conditions on Kubernetes objects."""
+    """Your own conditions on Kubernetes objects, which must hold before a node is drained and after it is back. The
+    presets rook-ceph, longhorn and cloudnative-pg run without an entry; list one only to narrow or disable it."""
     health_check_timeout: Annotated[Integer, Field(ge=1)] = 7200
     """How long to wait for the health checks before or after one node, in seconds."""
     workload_check: WorkloadCheck = WorkloadCheck()

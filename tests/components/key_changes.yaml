@@ -72,7 +72,7 @@ stack:
     soak: 0
     timeout: 600
     healthChecks:
-    - {preset: longhorn, holdFor: 10}
+    - {preset: longhorn, enabled: true, holdFor: 10}
     - {apiVersion: apps/v1, kind: StatefulSet, namespace: kafka, name: broker, labelSelector: {app: kafka}, expr: status.readyReplicas == spec.replicas, heartbeat: status.reportedAt, holdFor: 10}
     healthCheckTimeout: 7200
     workloadCheck: {enabled: true, excludeNamespaces: [ci], timeout: 900}

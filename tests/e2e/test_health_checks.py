@@ -47,22 +47,17 @@ def assert_rebuilt(lab: Rehearsal) -> None:
 
 def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) -> None:
     no_drain = {"drain": {"timeout": 0}}  # Rook's budgets would hold the second drain back
-    lab.topology["rollout"] |= no_drain
+    lab.topology["rollout"] = no_drain | {"healthCheckTimeout": 120}  # Ceph stays installed without its entry.
     change_environment(lab, "one")
     output, redundancy = update(lab)
     assert "waiting for CephCluster rook-ceph/rook-ceph to be healthy (status.ceph.health is HEALTH_WARN" in output
-    assert redundancy == "1 of 2" and "rollouts do not wait" not in output
+    assert redundancy == "1 of 2"
     assert_rebuilt(lab)
 
-    lab.topology["rollout"] = no_drain
+    lab.topology["rollout"] = no_drain | {"healthChecks": [{"preset": "rook-ceph", "enabled": False}]}
     change_environment(lab, "two")
-    lab.save()
-    unconfirmed = lab.cli_result("up")
-    assert unconfirmed.returncode and "--yes" in unconfirmed.stderr
-    output, redundancy = update(lab)
+    _, redundancy = update(lab)
     assert redundancy == "0 of 2" and [entry["invariant"] for entry in lab.journal("violation")] == [LAST_REPLICA]
-    for text in (unconfirmed.stdout + unconfirmed.stderr, output, lab.cli_result("doctor").stdout):
-        assert "the cluster runs Rook-Ceph, but rollouts do not wait" in text
 
 
 def test_dead_node_with_a_last_replica_does_not_retire_beside_another_change(rehearsal, monkeypatch):

@@ -9,9 +9,9 @@ import pytest
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
-from talos_stacks.health.workload.presets import PRESETS, find_unchecked
+from talos_stacks.health.workload.presets import PRESETS, find_checks
 from talos_stacks.health.workload.probe import NO_MATCH_SECONDS, UNPROVEN_SECONDS, WorkloadProbe
-from talos_stacks.health.workload.spec import Check, HealthChecks
+from talos_stacks.health.workload.spec import PRESET_NAMES, Check, HealthChecks
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
@@ -59,13 +59,14 @@ def ready_pod(name: str) -> Json:
 
 
 def test_stack_file_and_lab_have_every_preset() -> None:
-    assert tuple(PRESETS) == get_args(Preset) == STORAGE_SYSTEMS
+    assert tuple(PRESETS) == get_args(Preset) == STORAGE_SYSTEMS == PRESET_NAMES
 
 
 def test_checks_reach_the_provider_unchanged() -> None:
     checks = HealthChecks((Check("longhorn"), replace(CUSTOM, labels={"app": "kafka"})), 60, True)
     assert HealthChecks.parse(checks.text) == checks
-    assert not HealthChecks.parse("")
+    assert HealthChecks.parse(checks.passed().text).detected == ()
+    assert HealthChecks.parse("") == HealthChecks()
 
 
 async def test_ceph_passes_only_with_a_healthy_report_from_after_the_start() -> None:
@@ -199,13 +200,47 @@ async def test_expression_that_is_not_boolean_is_an_error() -> None:
     assert unmet and unmet.final and "neither true nor false" in unmet.seen
 
 
-async def test_only_systems_with_objects_and_without_a_check_are_reported() -> None:
+async def test_each_system_with_objects_gets_its_preset_unless_a_check_selects_its_kind() -> None:
     api = Api()
     api.put(CEPH, "CephCluster", named("ceph"))
     api.put(LONGHORN, "Volume")
-    assert await find_unchecked(api.client, ()) == ["rook-ceph"]
-    for check in (Check("rook-ceph"), Check(api_version="ceph.rook.io/v1", kind="CephCluster", expr="true")):
-        assert await find_unchecked(api.client, [check]) == []
+    assert await find_checks(api.client, HealthChecks((CUSTOM,))) == (CUSTOM, Check("rook-ceph"))
+    assert await find_checks(api.client, HealthChecks(detected=("longhorn",))) == ()
+    own = Check(api_version="ceph.rook.io/v1", kind="CephCluster", expr="true")
+    for check in (Check("rook-ceph", namespace="data"), own):
+        assert await find_checks(api.client, HealthChecks((check,))) == (check,)
+
+
+def system_with_copies(preset: str, copies: Mapping[str, bool]) -> Api:
+    """Return an unhealthy system that wants three copies. ``copies`` says whether that of each node is healthy."""
+    api, pods, replicas = Api(), [], []
+    for node, is_healthy in copies.items():
+        pods.append((ready_pod(node) if is_healthy else named(node)) | {"spec": {"nodeName": node}})
+        spec = {"volumeName": "it", "nodeID": node, "healthyAt": EARLIER, "failedAt": "" if is_healthy else LATER}
+        replicas.append(named(node, spec=spec, status={"currentState": "running"}))
+    api.put("/api/v1", "Pod", *pods)
+    api.paths["/api/v1/namespaces/data/pods"] = {"items": pods}
+    api.put(LONGHORN, "Replica", *replicas)
+    kind = PRESETS[preset]
+    api.put(f"/apis/{kind.api_version}", kind.kind, named("it", spec={"instances": 3, "numberOfReplicas": 3}))
+    return api
+
+
+@pytest.mark.parametrize("preset", PRESETS)
+@pytest.mark.parametrize(
+    ("copies", "excused"),
+    [({"w1": False, "w2": True, "w3": True}, ["w1"]), ({"w1": False, "w2": False, "w3": True}, [])],
+)
+async def test_only_the_node_with_all_unhealthy_copies_may_go_down(preset, copies, excused) -> None:
+    api = system_with_copies(preset, copies)
+    probes = {node: WorkloadProbe([Check(preset)], needs_proof=False, going_down=node) for node in (*copies, "w4", "")}
+    assert [node for node, probe in probes.items() if not await api.waits_for(probe)] == excused
+
+
+@pytest.mark.parametrize("preset", ["longhorn", "cloudnative-pg"])
+async def test_missing_copy_is_not_the_fault_of_the_node_that_goes_down(preset) -> None:
+    api = system_with_copies(preset, {"w1": False, "w2": True})
+    assert await api.waits_for(WorkloadProbe([Check(preset)], going_down="w1"))
 
 
 async def test_volumes_of_remaining_pods_and_other_nodes_need_not_detach() -> None:

@@ -59,9 +59,8 @@ def _route(machine, request, body):
         return "connect", proxy["pod"], partial(_dial, machine, proxy["pod"], proxy["port"])
     if discovered := discover(path):
         return "discover", path, lambda: discovered
-    group = _CUSTOM_GROUP.fullmatch(path)
-    if group and not any(resource.endswith(group[1]) for resource in cluster.kubernetes.objects):
-        return "discover", group[1], _not_installed
+    if group := _CUSTOM_GROUP.fullmatch(path):
+        return "discover", group[1], partial(_discover_custom, cluster, group[1])
     parts = _PATH.fullmatch(path) or cluster.fail_test(f"unknown request {request.method} {path}")
     return _ObjectRequest(cluster, parts, request.url.params, body).route(request.method)
 
@@ -77,6 +76,12 @@ def _dial(machine, name, port):
     is_cut = {machine.name, pod["spec"]["nodeName"]} in cluster.workloads.cut
     reason = cluster.workloads.dial_error if is_cut else "connect: connection refused"
     raise HttpError(503, f"error trying to reach service: dial tcp {pod['status']['podIP']}:{port}: {reason}")
+
+
+def _discover_custom(cluster, group):
+    plurals = [name.removesuffix(f".{group}") for name in cluster.kubernetes.objects if name.endswith(f".{group}")]
+    resources = [{"name": plural, "kind": plural.removesuffix("s").title(), "namespaced": True} for plural in plurals]
+    return {"resources": resources or _not_installed()}
 
 
 def _not_installed():

@@ -30,13 +30,13 @@ class Ceph:
 
 
 def add_replica(cluster, node, path="/var/lib/longhorn/"):
-    """Give the Longhorn volume pvc-1 a healthy replica on a Node."""
+    """Give the detached Longhorn volume pvc-1 a healthy replica on a Node."""
     status = {"conditions": _READY, "diskStatus": {"default": {"diskUUID": node, "conditions": _READY}}}
     spec = {"volumeName": "pvc-1", "nodeID": node, "diskID": node, "healthyAt": "2026-01-01T00:00:00Z"}
     spec["diskPath"] = path
     cluster.kubernetes.add("nodes.longhorn.io", {"metadata": {"name": node}, "status": status})
     cluster.kubernetes.add("replicas.longhorn.io", {"metadata": {"name": f"pvc-1-{node}"}, "spec": spec})
-    cluster.kubernetes.add("volumes.longhorn.io", {"metadata": {"name": "pvc-1"}})
+    cluster.kubernetes.add("volumes.longhorn.io", {"metadata": {"name": "pvc-1"}, "status": {"state": "detached"}})
 
 
 def add_user_volume(machine, phase="READY", location="/dev/sdb1"):

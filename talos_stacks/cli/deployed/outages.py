@@ -18,7 +18,6 @@ from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 from talos_stacks.lifecycle.node.losses import describe_losses
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
 from talos_stacks.pulumi_cli import locks
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -127,14 +126,12 @@ def stack_loss_lines(
     erased: Collection[str],
     old_addresses: Mapping[str, str],
 ) -> list[str]:
-    """Return ``loss_lines`` and the systems that no health check protects. A failure does not stop the command."""
+    """Return the ``loss_lines`` of an update. A failure does not stop the command."""
     try:
         topology = load_topology(stack)
         deployed = state.decrypt()
         with reaching_nodes(stack, topology):
             context = ClusterContext.of(stack, topology, deployed)
-            lines = loss_lines(context, drained, erased, old_addresses)
-            unchecked = run_async(lambda: describe_unchecked_systems(context.topology, context.credentials))
+            return loss_lines(context, drained, erased, old_addresses)
     except CliError as error:
         return [f"{WARNING_PREFIX}it is unknown which pods and local volumes will be lost: {error}"]
-    return [*lines, *(f"{WARNING_PREFIX}{message}; {hint}" for message, hint in unchecked or ())]

@@ -25,8 +25,7 @@ _HINT = "free up capacity on other nodes, or relax the PodDisruptionBudget (`kub
 _ONLY_NODE_HINT = "no other Node can take these pods; in a cluster of one node, set `rollout.drain.timeout: 0`"
 _ROOK_HINT = (
     "Rook releases one failure domain at a time, once Ceph has recovered (`spec.disruptionManagement` of the"
-    " CephCluster): add rook-ceph to rollout.healthChecks, and set `rollout.workersAtOnce: 1` unless every pool's"
-    " `failureDomain` is the zone"
+    " CephCluster): set `rollout.workersAtOnce: 1` unless every pool's `failureDomain` is the zone"
 )
 _OPERATOR_HINTS = {
     ("longhorn.io/component", "instance-manager"): (

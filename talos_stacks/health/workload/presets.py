@@ -4,14 +4,16 @@ The fields and the timing are from the source of Rook (d0c3b9ce6), longhorn-mana
 (a95a534db).
 """
 
+import contextlib
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.objects import Object, Reference
+from talos_stacks.health.workload.copies import Copies, find_instances, find_osds, find_replicas, is_replica_usable
 from talos_stacks.health.workload.selection import CheckError, field_of, reference, select, true_condition
-from talos_stacks.health.workload.spec import Check
+from talos_stacks.health.workload.spec import Check, HealthChecks
 
 Problems = dict[Reference, str]
 """What is wrong with each object. It is empty or missing for a healthy one."""
@@ -22,16 +24,16 @@ LONGHORN = "longhorn.io/v1beta2"
 
 @dataclass(frozen=True)
 class Preset:
-    """The kind that a preset selects, and the function that judges those objects.
+    """The kind that a preset selects, and the functions that judge those objects and locate their data.
 
     ``heartbeat`` is the path of a field that changes with each status report, if the operator has one.
     ``installation_kind`` has objects wherever the system is installed, if it is normal for ``kind`` to have none.
     """
 
-    product: str
     api_version: str
     kind: str
     find_problems: Callable[[Client, Sequence[Object]], Awaitable[Problems]]
+    find_copies: Callable[[Client, Sequence[Object]], Awaitable[Copies]]
     heartbeat: str = ""
     installation_kind: str = ""
 
@@ -67,9 +69,7 @@ async def _check_longhorn(client: Client, volumes: Sequence[Object]) -> Problems
     def is_current(replica: Object) -> bool:
         pod = pods.get((reference(replica).namespace, field_of(replica, "status.instanceManagerName")))
         healthy_at = field_of(replica, "spec.lastHealthyAt") or field_of(replica, "spec.healthyAt") or ""
-        is_running = field_of(replica, "status.currentState") == "running" and not field_of(replica, "spec.failedAt")
-        is_built = bool(field_of(replica, "spec.healthyAt"))  # Longhorn clears it before a rebuild
-        return bool(pod and is_running and is_built and healthy_at >= _started_at(pod))
+        return bool(pod and is_replica_usable(replica) and healthy_at >= _started_at(pod))
 
     replicas = await select(client, Check(api_version=LONGHORN, kind="Replica"))
     current = Counter(field_of(replica, "spec.volumeName") for replica in replicas if is_current(replica))
@@ -142,21 +142,21 @@ def _started_at(pod: Object) -> str:
 
 
 PRESETS: Mapping[str, Preset] = {
-    "rook-ceph": Preset("Rook-Ceph", "ceph.rook.io/v1", "CephCluster", _check_ceph, "status.ceph.lastChecked"),
-    "longhorn": Preset("Longhorn", LONGHORN, "Volume", _check_longhorn, installation_kind="Node"),
-    "cloudnative-pg": Preset("CloudNativePG", "postgresql.cnpg.io/v1", "Cluster", _check_postgres),
+    "rook-ceph": Preset("ceph.rook.io/v1", "CephCluster", _check_ceph, find_osds, heartbeat="status.ceph.lastChecked"),
+    "longhorn": Preset(LONGHORN, "Volume", _check_longhorn, find_replicas, installation_kind="Node"),
+    "cloudnative-pg": Preset("postgresql.cnpg.io/v1", "Cluster", _check_postgres, find_instances),
 }
 
 
-async def find_unchecked(client: Client, checks: Sequence[Check]) -> list[str]:
-    """Return the presets whose objects exist, although no check selects their kind. Raises KubernetesError."""
+async def find_checks(client: Client, settings: HealthChecks) -> tuple[Check, ...]:
+    """Return the listed checks, and the preset of each other system that has objects. Raises KubernetesError."""
+    checks = list(settings.checks)
     covered = {check.preset or (check.api_version.partition("/")[0], check.kind) for check in checks}
-    found = []
-    for name, preset in PRESETS.items():
-        try:
-            is_covered = name in covered or (preset.api_version.partition("/")[0], preset.kind) in covered
-            if not is_covered and await select(client, Check(api_version=preset.api_version, kind=preset.kind)):
-                found.append(name)
-        except CheckError:
+    for name in settings.detected:
+        preset = PRESETS[name]
+        if name in covered or (preset.api_version.partition("/")[0], preset.kind) in covered:
             continue
-    return found
+        with contextlib.suppress(CheckError):  # The cluster does not have the kind.
+            if await select(client, Check(api_version=preset.api_version, kind=preset.kind)):
+                checks.append(Check(name))
+    return tuple(checks)

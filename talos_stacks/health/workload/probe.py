@@ -12,6 +12,7 @@ from http import HTTPStatus
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.health.unmet import Unmet
+from talos_stacks.health.workload.copies import lacks_only
 from talos_stacks.health.workload.presets import PRESETS, UNPROVEN, Problems
 from talos_stacks.health.workload.selection import CheckError, describe_selection, field_of, reference, select
 from talos_stacks.health.workload.spec import GUIDE, SKIP, Check
@@ -26,12 +27,20 @@ _CONFIG_HINT = f"install what is missing, or correct rollout.healthChecks; {_SKI
 
 
 class WorkloadProbe:
-    """The polls of one wait. Without ``needs_proof``, a healthy status passes however old it is."""
+    """The polls of one wait. Without ``needs_proof``, a healthy status passes however old it is.
+
+    ``going_down`` names the Node that the wait precedes. A preset excuses the objects that lack only its copies.
+    """
 
     def __init__(
-        self, checks: Sequence[Check], *, needs_proof: bool = True, clock: Callable[[], float] = time.monotonic
+        self,
+        checks: Sequence[Check],
+        *,
+        needs_proof: bool = True,
+        going_down: str = "",
+        clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._probes = [_CheckProbe(check, needs_proof, clock) for check in checks]
+        self._probes = [_CheckProbe(check, needs_proof, going_down, clock) for check in checks]
 
     async def poll(self, client: Client) -> Unmet | None:
         """Poll every check, and return the most serious result that is not a pass."""
@@ -42,7 +51,8 @@ class WorkloadProbe:
 class _CheckProbe:
     """One check, with the heartbeats that it saw first and the time since which it passes."""
 
-    def __init__(self, check: Check, needs_proof: bool, clock: Callable[[], float]) -> None:
+    def __init__(self, check: Check, needs_proof: bool, going_down: str, clock: Callable[[], float]) -> None:
+        self._going_down = going_down
         self._preset = preset = PRESETS.get(check.preset)
         self._check = replace(check, api_version=preset.api_version, kind=preset.kind) if preset else check
         self._needs_proof, self._clock = needs_proof, clock
@@ -92,7 +102,13 @@ class _CheckProbe:
     async def _judge(self, client: Client, objects: Sequence[Object]) -> Problems:
         if self._expressions:
             return {reference(obj): self._expressions.problem(obj) for obj in objects}
-        return await PRESETS[self._check.preset].find_problems(client, objects)
+        preset = PRESETS[self._check.preset]
+        problems = await preset.find_problems(client, objects)
+        unhealthy = [obj for obj in objects if problems.get(reference(obj))]
+        if unhealthy and self._going_down:
+            copies = await preset.find_copies(client, unhealthy)
+            problems |= {name: "" for name in copies if lacks_only(self._going_down, copies[name])}
+        return problems
 
     def _is_stale(self, obj: Object) -> bool:
         if self._preset and self._preset.heartbeat:

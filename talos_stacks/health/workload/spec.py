@@ -8,6 +8,8 @@ from dataclasses import asdict, dataclass, field
 SKIP = "TALOS_STACKS_SKIP_HEALTH_CHECKS"
 """The environment variable that skips all checks if it is 1."""
 GUIDE = "docs/how-to/health-checks.md"
+PRESET_NAMES = ("rook-ceph", "longhorn", "cloudnative-pg")
+DEFAULT_TIMEOUT = 7200.0  # seconds
 
 
 @dataclass(frozen=True)
@@ -39,32 +41,43 @@ DEFAULT_WORKLOAD_CHECK = WorkloadCheck()
 
 @dataclass(frozen=True)
 class HealthChecks:
-    """The user's checks and their timeout in seconds, and the built-in check. It is false without any of the former."""
+    """The user's checks, the presets that run if the cluster has their system, and the workload check.
+
+    ``timeout`` is in seconds, and 0 means ``DEFAULT_TIMEOUT``.
+    """
 
     checks: tuple[Check, ...] = ()
     timeout: float = 0.0
     has_schedulable_control_planes: bool = False
     workloads: WorkloadCheck = DEFAULT_WORKLOAD_CHECK
+    detected: tuple[str, ...] = PRESET_NAMES
 
     def __bool__(self) -> bool:
-        return bool(self.checks)
+        return bool(self.checks or self.detected)
 
     @property
     def text(self) -> str:
-        """The JSON form. It omits the defaults of the built-in check, so that a stored provider has no diff."""
+        """The JSON form. It omits the defaults of the built-in checks, so that a stored provider has no diff."""
         values = asdict(self)
         if self.workloads == DEFAULT_WORKLOAD_CHECK:
             del values["workloads"]
+        if self.detected == PRESET_NAMES:
+            del values["detected"]
         return json.dumps(values, sort_keys=True)
 
     @classmethod
     def parse(cls, text: str) -> "HealthChecks":
-        """Parse the JSON form. An empty text has no checks."""
+        """Parse the JSON form. An empty text has the defaults."""
         values = json.loads(text or "{}")
         checks = tuple(Check(**check) for check in values.pop("checks", ()))
         workloads = values.pop("workloads", {})
         workloads["excluded_namespaces"] = tuple(workloads.get("excluded_namespaces", ()))
-        return cls(checks, **values, workloads=WorkloadCheck(**workloads))
+        detected = tuple(values.pop("detected", PRESET_NAMES))
+        return cls(checks, **values, workloads=WorkloadCheck(**workloads), detected=detected)
+
+    def passed(self) -> "HealthChecks":
+        """Return the settings for the further steps of a drained node. The checks need not pass without that node."""
+        return HealthChecks(workloads=self.workloads, detected=())
 
 
 def is_skipped() -> bool:

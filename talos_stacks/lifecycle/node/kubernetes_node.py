@@ -33,8 +33,9 @@ from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
 from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.health.workload.erased_disk_watch import ErasedDiskWatch
 from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
+from talos_stacks.health.workload.presets import find_checks
 from talos_stacks.health.workload.probe import WorkloadProbe
-from talos_stacks.health.workload.spec import SKIP, is_skipped
+from talos_stacks.health.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import load_balancers
 from talos_stacks.lifecycle.node.annotations import (
@@ -153,22 +154,32 @@ class MachineNode:
                 " another node, request this node's eviction in Longhorn, or delete a volume that you no longer need"
             )
 
-    async def find_workload_problem(self) -> Unmet | None:
-        """Poll the health checks once, however old the status is, and return what fails."""
-        probe = WorkloadProbe(self._task.health_checks.checks, needs_proof=False)
-        return None if is_skipped() else await probe.poll(await self._api())
+    async def find_checks(self) -> tuple[Check, ...]:
+        """Return the health checks that apply to the cluster as it is now."""
+        settings = self._task.health_checks
+        if not settings or is_skipped():
+            return ()
+        return await self._with_retries(partial(find_checks, settings=settings))
 
-    async def wait_for_workload(self) -> None:
-        """Wait for the health checks, if the node runs a workload. The Node should be uncordoned."""
-        checks = self._task.health_checks
-        if not checks or is_skipped():
+    async def find_workload_problem(self, checks: Sequence[Check]) -> Unmet | None:
+        """Poll health checks once, however old the status is, and return what fails."""
+        return await WorkloadProbe(checks, needs_proof=False).poll(await self._api())
+
+    async def wait_for_workload(self, *, before_drain: bool = False) -> None:
+        """Wait for the health checks, if the node runs a workload. After its outage, the Node should be uncordoned."""
+        checks = await self.find_checks()
+        if not checks:
             return
+        if before_drain:
+            await self.release_cordon()  # After an interrupted drain, the evicted pods may need this Node.
+        node = await self.read()
+        is_schedulable = node is not None and all(effect != "NoSchedule" for _, _, effect in node.taints)
         # Remembered, because the pods are gone after the drain.
-        self._runs_workload = self._runs_workload or await self.has_workload_pods()
+        self._runs_workload = self._runs_workload or is_schedulable or await self.has_workload_pods()
         if not self._runs_workload:
             return
-        probe = WorkloadProbe(checks.checks)
-        erased_disks = ErasedDiskWatch(checks.checks, self._wait_options.report)
+        probe = WorkloadProbe(checks, going_down=node.name if node and before_drain else "")
+        erased_disks = ErasedDiskWatch(checks, self._wait_options.report)
 
         async def poll() -> Unmet | None:
             client = await self._api()
@@ -178,7 +189,8 @@ class MachineNode:
             unmet = await erased_disks.explain(client, unmet)
             return replace(unmet, seen=unmet.seen + await describe_absent_nodes(client))
 
-        wait_options = replace(self._wait_options, timeout=checks.timeout, backoff=WORKLOAD_BACKOFF)
+        timeout = self._task.health_checks.timeout or DEFAULT_TIMEOUT
+        wait_options = replace(self._wait_options, timeout=timeout, backoff=WORKLOAD_BACKOFF)
         await poll_until(self._task.machine, poll, wait_options)
 
     async def has_workload_pods(self) -> bool:

@@ -224,7 +224,7 @@ class NodeOutage:
         elif disruption in _ERASURES:
             await self.node.require_other_replicas(before_drain=not obstacle, kept=kept)
         if obstacle:
-            skipped = "a drain and without the health checks" if self._task.health_checks else "a drain"
+            skipped = "a drain and without the health checks" if self._task.health_checks.checks else "a drain"
             send(ProgramReport(deviating=[self._machine.name]))
             self._warn(f"goes down without {skipped}, because {obstacle}")
             return
@@ -306,9 +306,7 @@ class NodeOutage:
             return
         if is_skipped():
             self._warn(f"skipping the health checks, because {SKIP} is set")
-        else:
-            await self.node.release_cordon()  # After an interrupted drain, the evicted pods may need this Node.
-            await self.node.wait_for_workload()
+        await self.node.wait_for_workload(before_drain=True)
         self._has_checked_workload = True
 
     def _is_member(self, disruption: Disruption) -> bool:

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from talos_stacks.health.workload.spec import Check, HealthChecks, WorkloadCheck
+from talos_stacks.health.workload.spec import DEFAULT_TIMEOUT, PRESET_NAMES, Check, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -46,13 +46,17 @@ def health_checks_of(topology: Topology) -> HealthChecks:
             hold_for=check.hold_seconds,
         )
         for check in topology.rollout.health_checks
+        if check.enabled
     )
+    disabled = {check.preset for check in topology.rollout.health_checks if not check.enabled}
+    detected = tuple(name for name in PRESET_NAMES if name not in disabled)
     settings = topology.rollout.workload_check
     workloads = WorkloadCheck(settings.enabled, settings.exclude_namespaces, settings.timeout or 0.0)
-    if not checks:
-        return HealthChecks(workloads=workloads)
     timeout = topology.rollout.health_check_timeout
-    return HealthChecks(checks, timeout, topology.allow_scheduling_on_control_planes, workloads)
+    if not checks:  # The defaults stay out of the provider's configuration, so that a deployed one has no diff.
+        custom = 0.0 if timeout == DEFAULT_TIMEOUT else timeout
+        return HealthChecks(timeout=custom, workloads=workloads, detected=detected)
+    return HealthChecks(checks, timeout, topology.allow_scheduling_on_control_planes, workloads, detected)
 
 
 def outage_fields(topology: Topology, node: Node, control_planes: ControlPlanes) -> dict[str, Any]:

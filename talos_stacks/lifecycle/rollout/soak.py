@@ -16,7 +16,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, Condition, Unmet, first_unmet, healthy_node
 from talos_stacks.health.polling import WaitOptions, assume, label, not_ready, report_heartbeats, retry_unknown
 from talos_stacks.health.probes import ONE_SLOW_TRY, QUICK_PROBE
-from talos_stacks.health.workload.spec import SKIP, HealthChecks
+from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
@@ -45,6 +45,7 @@ class Soak:
         self._credentials = credentials
         self._wait_options, self._report = wait_options, wait_options.report
         self._health_checks = health_checks
+        self._checks: Sequence[Check] | None = None  # those that apply, once Kubernetes has answered
         self._checks_passed: dict[str, bool] = {}
         """Whether the health checks passed before each node's change, or since. Otherwise it may be their repair."""
 
@@ -121,12 +122,15 @@ class Soak:
 
     async def _check_workload(self, client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         """Return what fails, unless the health checks have not passed since before the node's change."""
-        if not self._health_checks:
-            return None
+        node = self._node(client_pool, machine, QUICK_PROBE)
         try:
-            problem = await self._node(client_pool, machine, QUICK_PROBE).find_workload_problem()
+            if self._checks is None:
+                self._checks = await node.find_checks()
+            problem = await node.find_workload_problem(self._checks) if self._checks else None
         except NotReady as error:
             problem = Unmet(error.seen, error.hint)
+        except KubernetesError as error:
+            problem = Unmet(str(error), "")
         self._checks_passed[machine.name] |= problem is None
         hint = f"to skip the health checks once, set {SKIP}=1"
         return replace(problem, hint=hint) if problem and self._checks_passed[machine.name] else None

@@ -13,7 +13,6 @@ from talos_stacks.topology import Topology
 LONGHORN_GUIDE = "docs/reference/kubeadm-migration.md#longhorn"
 _EXTENSIONS = f"the extensions {join_names(LONGHORN_EXTENSIONS)}"
 _VOLUME = "a data volume for its replicas"
-_PRESET = "`longhorn` in rollout.healthChecks"
 
 
 def longhorn_managers(existing: SourceCluster) -> Iterator[Object]:
@@ -24,7 +23,7 @@ def longhorn_managers(existing: SourceCluster) -> Iterator[Object]:
 def missing_for_longhorn(topology: Topology | None) -> list[str]:
     """Return what Longhorn needs and the stack lacks. Without a stack, that is everything."""
     if topology is None:
-        return [_EXTENSIONS, _VOLUME, _PRESET]
+        return [_EXTENSIONS, _VOLUME]
     nodes = [node for node in topology.nodes if topology.allow_scheduling_on_control_planes or not node.is_controlplane]
     images = [image for image in map(topology.image_of, nodes) if image.has_known_contents]
     missing = []
@@ -32,8 +31,6 @@ def missing_for_longhorn(topology: Topology | None) -> list[str]:
         missing.append(_EXTENSIONS)
     if nodes and not any(map(topology.platform.volumes_of, nodes)):
         missing.append(_VOLUME)
-    if not any(check.preset == "longhorn" for check in topology.rollout.health_checks):
-        missing.append(_PRESET)
     return missing
 
 

@@ -25,16 +25,20 @@ def checks_in(cluster: object) -> list[Mapping[str, Any]]:
 
 
 def fit_checks(cluster: Any, settings: Settings) -> None:
-    """Keep only the presets that the lab serves, without their selectors."""
+    """Keep only the presets that the lab serves, without their selectors, and the entries that are disabled."""
     if settings.get("fits_checks") and (checks := checks_in(cluster)):
-        named = [check.get("preset") for check in checks]
-        cluster["rollout"]["healthChecks"] = [name for name in sorted(available_presets(settings)) if name in named]
+        disabled = [check for check in checks if check.get("enabled") is False]
+        named = [check.get("preset") for check in checks if check not in disabled]
+        served = [name for name in sorted(available_presets(settings)) if name in named]
+        cluster["rollout"]["healthChecks"] = [*served, *disabled]
 
 
 def describe_unsimulated(cluster: object, settings: Settings) -> Iterator[str]:
     """Yield a warning for each check that `fit_checks` removes or changes."""
     for index, check in enumerate(checks_in(cluster) if settings.get("fits_checks") else ()):
         path, preset = f"rollout.healthChecks[{index}]", check.get("preset")
+        if check.get("enabled") is False:
+            continue
         if preset is None:
             yield f"{path} is not rehearsed, because the lab does not have your {check.get('kind')} objects."
         elif preset not in available_presets(settings):

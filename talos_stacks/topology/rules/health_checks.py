@@ -25,7 +25,7 @@ def check_health_check_hold(topology: Topology) -> Iterator[Finding]:
     """Reject a health check that must hold for longer than its timeout allows."""
     timeout = topology.rollout.health_check_timeout
     for index, check in enumerate(topology.rollout.health_checks):
-        if check.hold_seconds >= timeout:
+        if check.enabled and check.hold_seconds >= timeout:
             message = f"must hold for {check.hold_seconds} s, but rollout.healthCheckTimeout is {timeout} s"
             hint = "raise the timeout, or lower holdFor"
             yield Finding.at(("rollout", "healthChecks", index), NOTHING, message, hint)

@@ -119,7 +119,7 @@ _CLUSTER = _keys(
         drain=_keys("timeout onTimeout loadBalancerDelay"),
         healthCheckTimeout=Permission.ALLOWED,
         tryTimeout=Permission.ALLOWED,
-        healthChecks=_keys("preset apiVersion kind namespace name labelSelector expr heartbeat holdFor"),
+        healthChecks=_keys("preset enabled apiVersion kind namespace name labelSelector expr heartbeat holdFor"),
         reset=_keys("systemLabelsToWipe reboot"),
         workloadCheck=_keys("enabled excludeNamespaces timeout"),
     ),

@@ -26,6 +26,7 @@ from tests.memory_cluster.storage import CEPH_CHECKS, Ceph
 from tests.reports import reported, request_report
 
 DRAINED_UPGRADE = ["cordon w1", "evict app-w1", "Install w1", "Reboot w1", "uncordon w1"]
+CONTROL_PLANE_TAINT = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
 
 
 @pytest.fixture
@@ -195,7 +196,7 @@ async def test_node_that_was_not_serving_skips_the_health_checks_and_says_so(mem
     memory.kubernetes.set_ready("w1", False)
     await run(memory, "wipe", "w1", health_checks=checks)
     assert ceph.polls == 0
-    assert any("health checks" in warning for warning in memory.warnings) is bool(checks)
+    assert any("health checks" in warning for warning in memory.warnings) is bool(checks.checks)
 
 
 @pytest.mark.parametrize(
@@ -205,6 +206,7 @@ async def test_node_that_was_not_serving_skips_the_health_checks_and_says_so(mem
 async def test_node_without_workload_pods_is_checked_if_it_can_get_some(memory, ceph, name, is_schedulable, is_checked):
     del memory.kubernetes.pods["app-w1"]
     del memory.kubernetes.nodes["cp2"]
+    memory.kubernetes.nodes["cp1"]["spec"]["taints"] = [CONTROL_PLANE_TAINT]
     memory.kubernetes.add_pod("coredns", name, namespace="kube-system")
     checks = replace(CEPH_CHECKS, has_schedulable_control_planes=is_schedulable)
     async with outage_of(memory, name, health_checks=checks) as outage:
@@ -228,9 +230,41 @@ async def test_failing_health_check_names_the_nodes_that_it_may_miss(memory, cep
 
 
 async def test_single_poll_finds_a_problem_unless_the_checks_are_skipped(memory, ceph, monkeypatch):
-    async with outage_of(memory, "w1", health_checks=CEPH_CHECKS) as outage:
-        assert await outage.node.find_workload_problem() is None
+    async with outage_of(memory, "w1") as outage:
+        checks = await outage.node.find_checks()
+        assert await outage.node.find_workload_problem(checks) is None
         ceph.degrade()
-        assert await outage.node.find_workload_problem()
+        assert await outage.node.find_workload_problem(checks)
         monkeypatch.setenv(SKIP, "1")
-        assert await outage.node.find_workload_problem() is None
+        assert await outage.node.find_checks() == ()
+
+
+@every_operation
+@pytest.mark.parametrize("name", ["cp1", "cp2"])
+async def test_system_that_the_stack_file_does_not_list_stops_the_drain(memory, ceph, operation, name):
+    ceph.degrade()
+    memory.kubernetes.nodes["cp2"]["spec"]["taints"] = [CONTROL_PLANE_TAINT]
+    memory.kubernetes.add_pod("osd", "cp2")
+    assert "HEALTH_WARN" in await refusal(memory, operation, name, health_checks=HealthChecks(timeout=1))
+    assert steps(memory) == []
+
+
+async def test_disabled_preset_does_not_run(memory, ceph):
+    ceph.degrade()
+    await run(memory, "upgrade", "w1", health_checks=HealthChecks(detected=("longhorn",)))
+    assert ceph.polls == 0
+
+
+async def test_node_stays_up_while_it_is_unknown_which_systems_the_cluster_runs(memory):
+    memory.fail("discover ceph.rook.io", HttpError(503))
+    await refusal(memory, "reboot", "w1")
+    assert steps(memory) == []
+
+
+async def test_node_that_alone_degrades_the_storage_goes_down_and_is_awaited(memory, ceph):
+    ceph.degrade()
+    memory.kubernetes.add_pod("osd", "w1", namespace="rook-ceph", labels={"app": "rook-ceph-osd"})
+    assert "HEALTH_WARN" in await refusal(memory, "upgrade", "w2", health_checks=HealthChecks(timeout=1))
+    assert memory["w2"].boots == 1
+    assert "HEALTH_WARN" in await refusal(memory, "upgrade", "w1", health_checks=HealthChecks(timeout=1))
+    assert memory["w1"].boots == 2

@@ -87,9 +87,8 @@ def test_needs_of_longhorn_are_named_until_the_stack_has_them():
     stack = valid("kubeadm")
     (finding,) = findings("longhorn", stack, longhorn())
     for text in (finding, transcribe(longhorn())[1]):
-        assert all(need in text for need in ("iscsi-tools", "util-linux-tools", "data volume", "rollout.healthChecks"))
+        assert all(need in text for need in ("iscsi-tools", "util-linux-tools", "data volume"))
     stack["images"] = {"default": {"extensions": ["siderolabs/iscsi-tools", "siderolabs/util-linux-tools"]}}
-    stack["rollout"] = {"healthChecks": ["longhorn"]}
     stack["platform"]["volumes"] = {"longhorn": {"disk": "data", "minSize": "10GiB"}}
     stack["nodes"][-1]["disks"] = {"data": {"serial": "D1"}}
     assert findings("longhorn", stack, longhorn()) == []

@@ -24,9 +24,9 @@ from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.kubernetes.rollouts import read_pending_reason
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.workload.presets import PRESETS, find_unchecked
+from talos_stacks.health.workload.presets import PRESETS, find_checks
 from talos_stacks.health.workload.probe import WorkloadProbe
-from talos_stacks.health.workload.spec import Check
+from talos_stacks.health.workload.spec import Check, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
@@ -312,7 +312,7 @@ async def test_presets_read_the_objects_of_operators(
     monkeypatch.setattr(cluster.simulation.storage, "layout", lambda: StorageLayout(frozenset(PRESETS)))
     now = cluster.clock.now() + operators.REPORT_INTERVAL
     await install_operator_objects(cluster, client, now)
-    assert await find_unchecked(client, ()) == list(PRESETS)
+    assert await find_checks(client, HealthChecks()) == tuple(map(Check, PRESETS))
     ceph, longhorn, postgres = await poll()  # Each status is healthy, but nothing proves that it is current.
     assert "a new status" in ceph and "only 0 of 2 replicas" in longhorn and "is not ready" in postgres
     await start_operator_pods(cluster, client)

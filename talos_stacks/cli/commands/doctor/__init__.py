@@ -69,9 +69,8 @@ its certificate, the server's power state and identity, and its virtual CD drive
 On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and checks privileges, storage,
 networks, machine sizes and quota for the resources that the stack does not have yet.
 
-In a deployed cluster, it calls each node, and opens a gateway's ports for that if needed. It reports Rook-Ceph,
-Longhorn and CloudNativePG if no health check waits for them. It also reports the erased disks that
-Longhorn no longer uses, and the work that an earlier run has left unfinished on a node.
+In a deployed cluster, it calls each node, and opens a gateway's ports for that if needed. It reports the erased
+disks that Longhorn no longer uses, and the work that an earlier run has left unfinished on a node.
 It compares the settings of a running Cilium with the stack file.
 
 Lines with ✗ block an update. Lines with ! are notices, which include what could not be checked."""

@@ -8,6 +8,7 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.health.workload.presets import find_checks
 from talos_stacks.health.workload.probe import WorkloadProbe
 from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
@@ -23,10 +24,10 @@ def find_problems(stack: StackFile) -> tuple[str, ...]:
 async def _observe(context: ClusterContext, desired: DesiredState) -> tuple[str, ...]:
     observed = await observe_cluster(desired.topology, context.credentials, {})
     problems = tuple(rollout_blockers(desired, observed))
-    checks = health_checks_of(context.topology).checks
-    if problems or not checks or is_skipped():
+    if problems or is_skipped():
         return problems
     async with QUICK_PROBE.client_pool(context.credentials) as client_pool:
         api = await ready_api(client_pool, context.members, context.members[0], QUICK_PROBE)
+        checks = await find_checks(api, health_checks_of(context.topology))
         unmet = await WorkloadProbe(checks, needs_proof=False).poll(api)
     return (f"a health check fails: expected {unmet.waiting_for}, but {unmet.seen}",) if unmet else ()
