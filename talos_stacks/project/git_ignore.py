@@ -4,7 +4,9 @@ import errno
 import os
 import re
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 _HEADING = b"# Credentials that talos-stacks wrote"
 
@@ -39,6 +41,30 @@ def tracks_any(folder: Path, pattern: str) -> bool:
     return _succeeds(folder, "ls-files", "--error-unmatch", "--", pattern)
 
 
+def files_git_would_commit(project: Path, source: Path | None) -> Iterator[tuple[str, bool]]:
+    """Yield the new files in a project's top two levels, and all files of ``source``, each with whether it is tracked.
+
+    A file that is ignored, or that a filter such as git-crypt encrypts, is left out. A project with a ``.gitignore``
+    is judged as if ``git init`` had run.
+    """
+    with TemporaryDirectory() as scratch:
+        git: tuple[str, ...] = ()
+        if not _succeeds(project, "rev-parse", "--show-toplevel"):
+            if not ((project / ".gitignore").is_file() and _succeeds(project, "init", "--bare", scratch)):
+                return
+            git = (f"--git-dir={scratch}", "--work-tree=.")
+
+        def listed(*arguments: str) -> list[str]:
+            output = _output(project, *git, "ls-files", "-z", "--exclude-standard", *arguments) or b""
+            return [os.fsdecode(name) for name in output.split(b"\0") if name]
+
+        new = listed("--others", "--", ":(glob,attr:!filter)*", ":(glob,attr:!filter)*/*")
+        of_source = ("--", f":(literal,attr:!filter){os.path.relpath(source, project)}") if source else ()
+        tracked = listed("--cached", *of_source) if source else []
+        new += listed("--others", *of_source) if source else []
+    yield from {**dict.fromkeys(new, False), **dict.fromkeys(tracked, True)}.items()
+
+
 def ignore_folder(folder: Path) -> None:
     """Make Git ignore everything in a temporary folder, even if a kill leaves it behind. Raises OSError."""
     (folder / ".gitignore").write_bytes(b"*\n")
@@ -60,8 +86,12 @@ def _append_rule(file: Path, name: str) -> None:
 
 
 def _succeeds(folder: Path, *arguments: str) -> bool:
-    """Run Git in a folder. It fails outside of a repository, and where it is not installed."""
+    return _output(folder, *arguments) is not None
+
+
+def _output(folder: Path, *arguments: str) -> bytes | None:
+    """Run Git in a folder. Return None if it fails, as outside of a repository, or if it is not installed."""
     try:
-        return subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=False).returncode == 0  # noqa: S603, S607
-    except OSError:
-        return False
+        return subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=True).stdout  # noqa: S603, S607
+    except (OSError, subprocess.CalledProcessError):
+        return None

@@ -16,13 +16,14 @@ from talos_stacks.pulumi_cli.console.wrapping import write_message
 from talos_stacks.pulumi_cli.flags import (
     RUN_PROGRAM,
     SELECTING_FLAGS,
+    STACK_FLAGS,
     flag_names,
     flag_values,
     values_in_variables,
     working_folder,
 )
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase, reject_new_empty_passphrase
 from talos_stacks.pulumi_cli.recovery import recover
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch, project_folder
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
@@ -78,6 +79,8 @@ def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Cal
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
             _prepare_change(PulumiStack.selected_by(executable, arguments), arguments)
+        if arguments[:1] == ["stack"] and not {"-h", "--help"} & {*arguments}:
+            _check_creation(executable, arguments)
         if arguments and arguments[0] in ("plan", "apply"):
             from talos_stacks.pulumi_cli.saved_plans import plans  # slow to import
 
@@ -130,6 +133,14 @@ def _needs_open_ports(arguments: Sequence[str]) -> bool:
     if arguments[0] == "destroy":
         return any(flag_values(arguments, *SELECTING_FLAGS)) or any(values_in_variables(SELECTING_FLAGS, os.environ))
     return arguments[0] in NODE_COMMANDS
+
+
+def _check_creation(executable: Path, arguments: Sequence[str]) -> None:
+    """Raise PulumiError if ``pulumi stack ...`` would create a stack with an empty passphrase."""
+    if "init" in arguments[1:2] or {"--create", "-c"} & {*arguments}:
+        names = [*(word for word in arguments[2:3] if not word.startswith("-")), *flag_values(arguments, *STACK_FLAGS)]
+        stack = PulumiStack(executable, next(iter(names), ""), working_folder(arguments))
+        reject_new_empty_passphrase(stack, next(iter(flag_values(arguments, "--secrets-provider")), ""))
 
 
 def _prepare_change(stack: PulumiStack, arguments: Sequence[str]) -> None:

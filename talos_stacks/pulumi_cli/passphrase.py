@@ -1,20 +1,74 @@
-"""Ask for the passphrase of a stack's secrets, on behalf of the Pulumi commands that run without prompts."""
+"""The passphrase of a stack's secrets: ask for it where Pulumi cannot, and reject an empty one."""
 
 import getpass
+import hashlib
 import os
 import sys
 import threading
+from base64 import b64decode
+from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from talos_stacks.pulumi_cli.stack import stack_setting
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud, stack_setting
 from talos_stacks.utilities import terminal_clock
 
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
 PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
+_ROUNDS = 1_000_000
+_PASSPHRASE_PROVIDERS = ("", "default", "passphrase")
 
 
 def has_passphrase() -> bool:
     """Return whether Pulumi finds a passphrase in the environment."""
     return PASSPHRASE in os.environ or f"{PASSPHRASE}_FILE" in os.environ
+
+
+def cipher_of(passphrase: str, salt: bytes) -> "AESGCM":
+    """Return the cipher with which Pulumi encrypts a stack's secrets. Deriving its key takes half a second."""
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # slow to import
+
+    return AESGCM(hashlib.pbkdf2_hmac("sha256", passphrase.encode(), salt, _ROUNDS))
+
+
+def describe_empty_passphrase(stack: str, folder: Path | None) -> str:
+    """Return the problem and its fix if an empty passphrase opens the secrets of an existing stack, or else ""."""
+    state = stack_setting(stack, folder, "encryptionsalt")
+    if not state or _given_passphrase() or stack_setting(stack, folder, "secretsprovider") not in _PASSPHRASE_PROVIDERS:
+        return ""
+    from cryptography.exceptions import InvalidTag
+
+    try:
+        _, salt, _, nonce, encrypted = state.split(":")
+        cipher_of("", b64decode(salt)).decrypt(b64decode(nonce), b64decode(encrypted), None)
+    except (InvalidTag, ValueError):
+        return ""
+    return (
+        f"the passphrase of {stack} is empty, so anyone who reads its stack file or its state can decrypt its secrets;"
+        f" set one with `talos-stacks pulumi stack change-secrets-provider passphrase --stack {stack}`"
+    )
+
+
+def reject_new_empty_passphrase(stack: PulumiStack, provider: str) -> None:
+    """Raise PulumiError if creating a stack with this secrets provider would give it an empty passphrase."""
+    if _given_passphrase() != "" or provider not in _PASSPHRASE_PROVIDERS or stack.setting("encryptionsalt"):
+        return
+    if provider == "passphrase" or not is_cloud(stack.backend_url()):
+        source = f"{PASSPHRASE} is empty" if PASSPHRASE in os.environ else f"the file in {PASSPHRASE}_FILE is empty"
+        raise PulumiError(
+            f"the stack was not created: {source}, so anyone could decrypt its secrets; choose a passphrase,"
+            " and keep it safe"
+        )
+
+
+def _given_passphrase() -> str | None:
+    """Return the passphrase in the environment, as Pulumi's ``readPassphrase`` finds it."""
+    if PASSPHRASE not in os.environ and (file := os.environ.get(f"{PASSPHRASE}_FILE")):
+        with suppress(OSError):  # Pulumi reports it
+            return Path(file).read_text(errors="replace").strip()
+    return os.environ.get(PASSPHRASE)
 
 
 def ask_for_passphrase(stack: str, folder: Path | None) -> None:

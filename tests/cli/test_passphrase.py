@@ -7,7 +7,11 @@ from unittest.mock import Mock
 
 import pytest
 
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.pulumi_cli.passphrase import PASSPHRASE, ask_for_passphrase
+from talos_stacks.simulator.lab.passphrase import Passphrase
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import Keyboard
 
@@ -105,3 +109,20 @@ def test_end_of_input_interrupts_the_command(run, prompt):
     with pytest.raises(KeyboardInterrupt):
         run("kubeconfig")
     assert PASSPHRASE not in os.environ
+
+
+@pytest.mark.parametrize("command", ["pulumi stack init new", "pulumi stack select --create --stack new"])
+def test_no_stack_is_created_with_an_empty_passphrase(run, pulumi, checkout, monkeypatch, command):
+    monkeypatch.setenv(PASSPHRASE, "")
+    code, _, err = run(*command.split())
+    assert (code, f"the stack was not created: {PASSPHRASE} is empty" in err) == (1, True)
+
+
+def test_no_secret_is_stored_under_an_empty_passphrase(run, pulumi, checkout, monkeypatch):
+    monkeypatch.setenv(PASSPHRASE, "")
+    stack = StackRef("lab", checkout / "Pulumi.lab.yaml")
+    with pytest.raises(CliError, match="the stack was not created"):
+        backend.create_stack(stack)
+    stack.path.write_text(f"{stack.path.read_text()}encryptionsalt: {Passphrase('').state}\n")
+    with pytest.raises(CliError, match="machineSecrets was not stored: the passphrase of lab is empty"):
+        backend.set_secret(stack, "machineSecrets", "keys")

@@ -51,7 +51,7 @@ TESTED_ELSEWHERE = {
         "kms-only",
         "bus-path",
         "node-fault",
-        "shared-with-stack",
+        *("key-in-git", "plaintext-secret", "shared-with-stack"),
     ),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),

@@ -44,7 +44,7 @@ NOT_COMPARED = {
     "has its setting only in documents": "anonymous-access first-match",
     "reads no patch": """
         kubeadm-snapshot longhorn-extensions node-fault release-defect secure-boot-firmware size talos-access-admin
-        shared-with-stack unlike-peers""",
+        key-in-git plaintext-secret shared-with-stack unlike-peers""",
     "reads Cilium's settings, whose reader runs in both forms in its own test": """
         cilium-dns cilium-pod-network cilium-ports cilium-services""",
     "compares with the state": " ".join(CHANGE_CHECKS),

@@ -20,7 +20,11 @@ from talos_stacks.findings import parse_path
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
+from talos_stacks.pulumi_cli.passphrase import (
+    ask_for_passphrase,
+    describe_empty_passphrase,
+    reject_new_empty_passphrase,
+)
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json, run_pulumi
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
 from talos_stacks.pulumi_cli.tools.settings import requires_pinned_pulumi
@@ -112,12 +116,18 @@ def create_stack(stack: StackRef) -> None:
     if elsewhere := stack_errors.explain_other_organization(target):
         raise CliError(elsewhere)
     ask_for_passphrase(stack.name, stack.folder)
+    try:
+        reject_new_empty_passphrase(target, target.setting("secretsprovider"))
+    except PulumiError as error:
+        raise CliError(str(error)) from None
     _run(target.executable, stack, "stack", "select", "--create", *target.creation_options())
 
 
 def set_secret(stack: StackRef, key: str, value: str) -> None:
     """Set a secret in a stack's config. Without ``--raw``, Pulumi would drop the newline that ends a file."""
     ask_for_passphrase(stack.name, stack.folder)
+    if problem := describe_empty_passphrase(stack.name, stack.folder):
+        raise CliError(f"{key} was not stored: {problem}")
     _run(pulumi_executable(), stack, "config", "set", "--secret", "--raw", f"{PROJECT}:{key}", stdin=value)
 
 

@@ -75,6 +75,7 @@ from talos_stacks.machineconfig.checks.unapplied_keys import check_removed_value
 from talos_stacks.machineconfig.checks.waivers import (
     CHANGE_CHECKS,
     NODE_FAULT,
+    PROJECT_CHECKS,
     REMOVED_BY_IMPORT,
     check_narrow_waivers,
     check_waivers,
@@ -305,7 +306,7 @@ CHECKS: Mapping[str, str] = {
     talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
     "size": "Reserved: no platform passes the config as user data, so only `message-size` applies.",
     **CHANGE_CHECKS,
-    SHARED_WITH_STACK: "Reject a new cluster that uses the GitOps directory, backups or machines of another stack.",
+    **PROJECT_CHECKS,
     NODE_FAULT: "Reject a config that does not fit the hardware, or that does not take effect on the node.",
 }
 """The summary of every check, by id. These are the ids that a waiver can name."""
@@ -424,6 +425,6 @@ def check_all(
     errors = (_with_import_hint(topology, finding) for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
     # A waiver for Cilium may be meant for `doctor`, which reads the settings from the cluster.
-    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT, SHARED_WITH_STACK, *cilium.COMPARISONS} if complete else ()
+    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT, *PROJECT_CHECKS, *cilium.COMPARISONS} if complete else ()
     warnings += tuple(check_narrow_waivers(topology, findings, completed=completed))
     return CheckResult((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)

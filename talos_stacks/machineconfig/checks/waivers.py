@@ -10,6 +10,7 @@ from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.version_changes.table import SUMMARIES
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.topology import Topology, Waiver
+from talos_stacks.topology.claims import SHARED_WITH_STACK
 
 TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
 CHANGE_CHECKS = {
@@ -21,6 +22,13 @@ CHANGE_CHECKS = {
 """The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
 NODE_FAULT = "node-fault"
 """The id of the checks that query a node: whether its config fits its hardware, and whether it took effect."""
+PLAINTEXT_SECRET, KEY_IN_GIT = "plaintext-secret", "key-in-git"
+PROJECT_CHECKS = {
+    PLAINTEXT_SECRET: "Reject a secret that the stack file holds unencrypted.",
+    KEY_IN_GIT: "Reject a private key that Git would commit: in `secrets.importFrom`, or in a new file of the project.",
+    SHARED_WITH_STACK: "Reject a new cluster that uses the GitOps directory, backups or machines of another stack.",
+}
+"""The summaries of the checks that read more of the project than one topology and its patches."""
 REMOVED_BY_IMPORT = "removed-by-import"
 """The id of a warning whose ``value`` is the patch file that loses a setting."""
 _NARROWED = {

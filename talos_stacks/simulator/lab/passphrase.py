@@ -4,14 +4,13 @@ The format is Pulumi's: AES-256-GCM with a key derived by a million rounds of PB
 ``v1:<nonce>:<ciphertext>``, and a stack's ``encryptionsalt`` ends with the encrypted word ``pulumi``.
 """
 
-import hashlib
 import os
 from base64 import b64decode, b64encode
 from functools import cached_property
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-ROUNDS = 1_000_000
+from talos_stacks.pulumi_cli.passphrase import cipher_of
 
 
 class Passphrase:
@@ -27,7 +26,7 @@ class Passphrase:
     @cached_property
     def _cipher(self) -> AESGCM:
         """Derived lazily: the key takes half a second, and most stack file changes add no secret."""
-        return AESGCM(hashlib.pbkdf2_hmac("sha256", self._passphrase.encode(), self._salt, ROUNDS))
+        return cipher_of(self._passphrase, self._salt)
 
     def encrypt(self, value: str) -> str:
         """Return the ciphertext for a ``secure`` key in a stack file."""

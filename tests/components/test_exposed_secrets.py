@@ -1,0 +1,144 @@
+"""An empty passphrase, a plaintext secret and a private key in Git stop an update that would introduce them."""
+
+import subprocess
+from base64 import b64encode
+from functools import cache
+
+import pulumi
+import pytest
+import yaml
+from talos_stacks.components.update.exposed_secrets import check_exposed_secrets
+
+from talos_stacks import Cluster, ClusterArgs
+from talos_stacks.exposed_secrets import keys_in_git
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
+from talos_stacks.simulator.lab.passphrase import Passphrase
+from tests.components.mocked import run_program
+from tests.components.test_new_cluster import STACK
+
+LOGIN = "canary-51d2e8"
+PATCH = """\
+apiVersion: v1alpha1
+kind: RegistryAuthConfig
+name: registry.example.net
+username: robot
+password: {{ secret("login") }}
+"""
+
+
+@cache
+def salt(passphrase):
+    return Passphrase(passphrase).state
+
+
+@cache
+def secrets_yaml():
+    return write_secrets_yaml(generate_secrets())
+
+
+def git(folder, *arguments):
+    subprocess.run(["git", *arguments], cwd=folder, check=True, capture_output=True)
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    (tmp_path / "patches/all").mkdir(parents=True)
+    (tmp_path / "patches/all/70-login.yaml.j2").write_text(PATCH)
+    for name in (PASSPHRASE, f"{PASSPHRASE}_FILE"):
+        monkeypatch.delenv(name, raising=False)
+    return tmp_path
+
+
+@pytest.fixture
+def warnings(monkeypatch):
+    logged = []
+    monkeypatch.setattr(pulumi.log, "warn", logged.append)
+    return logged
+
+
+def preview(project, *, login=None, cluster=STACK, state=None, **top):
+    """Preview a new cluster, or with ``state``, only check one that is deployed."""
+    config = {"talos-stacks:cluster": cluster, "talos-stacks:login": login or {"secure": "v1:a:b"}}
+    (project / "Pulumi.two.yaml").write_text(yaml.safe_dump({"config": config, **top}))
+
+    def program():
+        args = ClusterArgs(cluster, folder=project)
+        if state is None:
+            Cluster("two", args)
+        else:
+            check_exposed_secrets(args.validate(), state, is_deployed=True)
+
+    run_program(program, stack="two", preview=True, secrets={"talos-stacks:login": LOGIN})
+
+
+def test_plaintext_secret_is_rejected_without_being_shown(project):
+    with pytest.raises(pulumi.RunError, match=r"talos-stacks:login: is stored in plaintext; .*--secret login") as error:
+        preview(project, login=LOGIN)
+    assert LOGIN not in str(error.value)
+
+
+@pytest.mark.parametrize("stored", [f"password: {LOGIN}\n", b64encode(LOGIN.encode()).decode()])
+def test_deployed_plaintext_value_passes_but_a_new_one_does_not(project, warnings, stored):
+    state = [{"inputs": {"config": stored}}]
+    preview(project, login=LOGIN, state=state)
+    assert "is stored in plaintext" in warnings[-1]
+    with pytest.raises(pulumi.RunError, match="is stored in plaintext"):
+        preview(project, login="canary-rotated", state=state)
+
+
+@pytest.mark.parametrize("source", ["variable", "file", "prompt"])
+def test_empty_passphrase_stops_only_a_new_cluster(project, warnings, monkeypatch, source):
+    (project / "passphrase").write_text("\n")
+    variables = {"variable": {PASSPHRASE: ""}, "file": {f"{PASSPHRASE}_FILE": str(project / "passphrase")}}
+    for name, value in variables.get(source, {}).items():
+        monkeypatch.setenv(name, value)
+    with pytest.raises(pulumi.RunError, match=r"passphrase of two is empty.*change-secrets-provider"):
+        preview(project, encryptionsalt=salt(""))
+    preview(project, state=[], encryptionsalt=salt(""))
+    assert "change-secrets-provider" in warnings[-1]
+
+
+def test_typed_passphrase_key_service_and_encrypted_secret_pass(project, warnings, monkeypatch):
+    preview(project, encryptionsalt=salt("typed"))
+    monkeypatch.setenv(PASSPHRASE, "")  # a pipeline sets it for all stacks
+    preview(project, secretsprovider="awskms://alias/two", encryptedkey="a2V5")
+    assert warnings == []
+
+
+def test_imported_secrets_that_git_would_commit_stop_the_first_update(project):
+    cluster = STACK | {"secrets": {"importFrom": "a/b/corp.yaml"}}
+    (project / "a/b").mkdir(parents=True)
+    (project / "a/b/corp.yaml").write_text(secrets_yaml())
+    git(project, "init")
+    with pytest.raises(pulumi.RunError, match=r"a/b/corp.yaml: has a private key.*\.gitignore"):
+        preview(project, cluster=cluster)
+    preview(project, cluster=cluster, state=[])
+    preview(project, cluster=cluster | {"waivers": [{"check": "key-in-git", "reason": "a test"}]}, state=[])
+
+
+@pytest.mark.parametrize("is_repository", [True, False])
+def test_keys_are_found_under_any_name_until_git_ignores_them(tmp_path, is_repository):
+    bundle = generate_secrets()
+    files = {"corp/ca.key": bundle.k8s.key, "corp/ca.crt": bundle.k8s.crt, "corp/etcd/ca.key": bundle.k8s.key}
+    for name, text in {**files, "old secrets": secrets_yaml(), ".gitignore": "/pki/\n"}.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    if is_repository:
+        git(tmp_path, "init")
+    assert {key.value for key in keys_in_git(tmp_path, "corp")} == {"corp/ca.key", "corp/etcd/ca.key", "old secrets"}
+    (tmp_path / ".gitignore").write_text("/corp/\nold*\n")
+    assert list(keys_in_git(tmp_path, "corp")) == []
+    assert (tmp_path / ".git").exists() == is_repository
+
+
+def test_tracked_key_is_found_although_it_is_ignored_unless_a_filter_encrypts_it(tmp_path):
+    (tmp_path / "secrets.yaml").write_text(secrets_yaml())
+    git(tmp_path, "init")
+    git(tmp_path, "add", "secrets.yaml")
+    (tmp_path / ".gitignore").write_text("secrets.yaml\n")
+    (finding,) = keys_in_git(tmp_path, "secrets.yaml")
+    assert "git rm --cached" in finding.hint
+    (tmp_path / ".gitattributes").write_text("secrets.yaml filter=git-crypt\n")
+    assert list(keys_in_git(tmp_path, "secrets.yaml")) == []
