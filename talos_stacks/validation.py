@@ -1,9 +1,10 @@
 """The validation that `talos-stacks check` and the Pulumi program share. It needs no state and no network."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypeVar
 
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipient, check_recipients
@@ -13,9 +14,12 @@ from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.project.key_readers import reads_data_key
 from talos_stacks.restricted_secrets import credential_warnings
 from talos_stacks.topology import Topology, TopologyError, load, stackfile
-from talos_stacks.topology.claims import duplicate_claims
+from talos_stacks.topology.claims import duplicate_claims, duplicate_foundation_claims
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
+from talos_stacks.topology.platforms.scaleway.foundation import Foundation, load_foundation
+
+T = TypeVar("T", Topology, Foundation)
 
 
 @dataclass(frozen=True)
@@ -58,15 +62,36 @@ def validate_stack(
 
 def find_conflicts(topology: Topology, project: Path) -> Iterator[Finding]:
     """Report what a stack of the project shares with its other stacks. Those with an invalid file are left out."""
-    names = stackfile.names(project)
-    if topology.stack not in names:  # its program may take the topology from any of the files
-        return
-    for name in names:
-        if name == topology.stack:
-            continue
+
+    def clusters(name: str) -> list[Topology]:
+        return [load(cluster.values, stack=name) for cluster in stackfile.read_clusters(name, project)]
+
+    for _, other in _of_other_stacks(topology.name, topology.stack, project, clusters):
+        yield from duplicate_claims(topology, other)
+
+
+def find_foundation_conflicts(foundation: Foundation, stack: str, project: Path) -> Iterator[Finding]:
+    """Report what the foundation of a stack shares with those of the project's other stacks."""
+
+    def foundations(name: str) -> list[Foundation]:
+        raw = stackfile.read(name, project).config.get("foundation")
+        return [load_foundation(raw)] if raw else []
+
+    for name, other in _of_other_stacks(foundation.name, stack, project, foundations):
+        yield from duplicate_foundation_claims(foundation, other, f"{stack} and {name}")
+
+
+def _of_other_stacks(own_name: str, stack: str, project: Path, read: Callable[[str], list[T]]) -> list[tuple[str, T]]:
+    """Return the clusters or foundations of the other stacks, each with its stack.
+
+    There are none unless the stack's own file defines ``own_name``, because a program may take it from any file.
+    """
+    parts: list[tuple[str, T]] = []
+    for name in stackfile.names(project):
         with suppress(stackfile.StackFileError, TopologyError):
-            for cluster in stackfile.read_clusters(name, project):
-                yield from duplicate_claims(topology, load(cluster.values, stack=name))
+            parts += ((name, part) for part in read(name))
+    is_defined = any((name, part.name) == (stack, own_name) for name, part in parts)
+    return [(name, part) for name, part in parts if is_defined and name != stack]
 
 
 def _misplaced_in_data(raw_cluster: object, project: Path) -> tuple[list[Misplaced], list[Misplaced]]:

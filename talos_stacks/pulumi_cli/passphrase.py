@@ -6,10 +6,12 @@ import os
 import sys
 import threading
 from base64 import b64decode
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from talos_stacks.findings import Finding, Location
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud, stack_setting
 from talos_stacks.utilities import terminal_clock
 
@@ -33,27 +35,26 @@ def cipher_of(passphrase: str, salt: bytes) -> "AESGCM":
     return AESGCM(hashlib.pbkdf2_hmac("sha256", passphrase.encode(), salt, _ROUNDS))
 
 
-def describe_empty_passphrase(stack: str, folder: Path | None) -> str:
-    """Return the problem and its fix if an empty passphrase opens the secrets of an existing stack, or else ""."""
+def empty_passphrase(stack: str, folder: Path | None) -> Iterator[Finding]:
+    """Yield a finding if an empty passphrase opens the secrets of an existing stack."""
     state = stack_setting(stack, folder, "encryptionsalt")
-    if not state or _given_passphrase() or stack_setting(stack, folder, "secretsprovider") not in _PASSPHRASE_PROVIDERS:
-        return ""
+    if not state or given_passphrase() or stack_setting(stack, folder, "secretsprovider") not in _PASSPHRASE_PROVIDERS:
+        return
     from cryptography.exceptions import InvalidTag
 
     try:
         _, salt, _, nonce, encrypted = state.split(":")
         cipher_of("", b64decode(salt)).decrypt(b64decode(nonce), b64decode(encrypted), None)
     except (InvalidTag, ValueError):
-        return ""
-    return (
-        f"the passphrase of {stack} is empty, so anyone who reads its stack file or its state can decrypt its secrets;"
-        f" set one with `talos-stacks pulumi stack change-secrets-provider passphrase --stack {stack}`"
-    )
+        return
+    message = "the passphrase is empty, so anyone who reads this file or the state can decrypt the secrets"
+    hint = f"set one with `talos-stacks pulumi stack change-secrets-provider passphrase --stack {stack}`"
+    yield Finding(Location(f"Pulumi.{stack}.yaml"), message, hint)
 
 
 def reject_new_empty_passphrase(stack: PulumiStack, provider: str) -> None:
     """Raise PulumiError if creating a stack with this secrets provider would give it an empty passphrase."""
-    if _given_passphrase() != "" or provider not in _PASSPHRASE_PROVIDERS or stack.setting("encryptionsalt"):
+    if given_passphrase() != "" or provider not in _PASSPHRASE_PROVIDERS or stack.setting("encryptionsalt"):
         return
     if provider == "passphrase" or not is_cloud(stack.backend_url()):
         source = f"{PASSPHRASE} is empty" if PASSPHRASE in os.environ else f"the file in {PASSPHRASE}_FILE is empty"
@@ -63,7 +64,7 @@ def reject_new_empty_passphrase(stack: PulumiStack, provider: str) -> None:
         )
 
 
-def _given_passphrase() -> str | None:
+def given_passphrase() -> str | None:
     """Return the passphrase in the environment, as Pulumi's ``readPassphrase`` finds it."""
     if PASSPHRASE not in os.environ and (file := os.environ.get(f"{PASSPHRASE}_FILE")):
         with suppress(OSError):  # Pulumi reports it

@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from talos_stacks.findings import NOTHING, Finding, Path, join_names
+from talos_stacks.findings import NOTHING, Finding, Path, format_path, join_names
 from talos_stacks.topology.model import Exclusive, Model
+from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.topology import Topology
 
 SHARED_WITH_STACK = "shared-with-stack"
@@ -21,29 +22,38 @@ class _Claim:
 
 def duplicate_claims(ours: Topology, theirs: Topology) -> Iterator[Finding]:
     """Report what two stacks claim, at the keys of ``ours``. A waiver in either of them accepts what is certain."""
-    taken = {(claim.mark.thing, claim.value) for claim in _claims(theirs, theirs)}
-    common: dict[tuple[Path, Exclusive], list[str]] = {}
-    for claim in _claims(ours, ours):
-        if (claim.mark.thing, claim.value) in taken:
-            common.setdefault((claim.path, claim.mark), []).append(claim.value)
     waived = {waiver.path for waiver in (*ours.waivers, *theirs.waivers) if waiver.check == SHARED_WITH_STACK}
-    for (path, mark), values in common.items():
-        message = f"{join_names(values, limit=1)} used in both {ours.stack} and {theirs.stack}"
+    for finding, mark in _shared(ours, theirs, f"{ours.stack} and {theirs.stack}"):
         if mark.unless:
-            yield Finding.at(path, NOTHING, message, f"change one of them, unless {mark.unless}")
-        elif not waived & {None, ".".join(map(str, path))}:
-            finding = Finding.at(path, NOTHING, message, f"give each stack its own {mark.thing}")
+            yield finding
+        elif not waived & {None, format_path(finding.location.path)}:
             yield replace(finding, check=SHARED_WITH_STACK)
 
 
-def _claims(section: Model, topology: Topology, path: Path = ()) -> Iterator[_Claim]:
+def duplicate_foundation_claims(ours: Foundation, theirs: Foundation, stacks: str) -> Iterator[Finding]:
+    """Report what the foundations of two stacks claim. ``stacks`` has their names."""
+    return (finding for finding, _ in _shared(ours, theirs, stacks, ("foundation",)))
+
+
+def _shared(ours: Model, theirs: Model, stacks: str, root: Path = ()) -> Iterator[tuple[Finding, Exclusive]]:
+    taken = {(claim.mark.thing, claim.value) for claim in _claims(theirs, theirs, root)}
+    common: dict[tuple[Path, Exclusive], list[str]] = {}
+    for claim in _claims(ours, ours, root):
+        if (claim.mark.thing, claim.value) in taken:
+            common.setdefault((claim.path, claim.mark), []).append(claim.value)
+    for (path, mark), values in common.items():
+        hint = f"change one of them, unless {mark.unless}" if mark.unless else f"give each stack its own {mark.thing}"
+        yield Finding.at(path, NOTHING, f"{join_names(values, limit=1)} used in both {stacks}", hint), mark
+
+
+def _claims(section: Model, root: Model, path: Path) -> Iterator[_Claim]:
     for name, field in type(section).model_fields.items():
         here, value = (*path, field.alias or name), getattr(section, name)
         items = value.values() if isinstance(value, dict) else value if isinstance(value, tuple) else [value]
         for mark in field.metadata:
             if isinstance(mark, Exclusive):
-                named = mark.values(section, topology) if mark.values else items
+                named = mark.values(section, root) if mark.values else items
                 yield from (_Claim(here, mark, str(item)) for item in named if item is not None)
         for item in items:
             if isinstance(item, Model):
-                yield from _claims(item, topology, here)
+                yield from _claims(item, root, here)

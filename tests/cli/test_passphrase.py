@@ -124,5 +124,5 @@ def test_no_secret_is_stored_under_an_empty_passphrase(run, pulumi, checkout, mo
     with pytest.raises(CliError, match="the stack was not created"):
         backend.create_stack(stack)
     stack.path.write_text(f"{stack.path.read_text()}encryptionsalt: {Passphrase('').state}\n")
-    with pytest.raises(CliError, match="machineSecrets was not stored: the passphrase of lab is empty"):
+    with pytest.raises(CliError, match=r"machineSecrets was not stored: Pulumi.lab.yaml: the passphrase is empty"):
         backend.set_secret(stack, "machineSecrets", "keys")

@@ -7,9 +7,9 @@ from functools import cache
 import pulumi
 import pytest
 import yaml
-from talos_stacks.components.update.exposed_secrets import check_exposed_secrets
+from talos_stacks.components.inputs.exposed_secrets import check_exposed_secrets
 
-from talos_stacks import Cluster, ClusterArgs
+from talos_stacks import Cluster, ClusterArgs, Foundation, load_stack
 from talos_stacks.exposed_secrets import keys_in_git
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
@@ -68,7 +68,8 @@ def preview(project, *, login=None, cluster=STACK, state=None, **top):
         if state is None:
             Cluster("two", args)
         else:
-            check_exposed_secrets(args.validate(), state, is_deployed=True)
+            plan = args.validate()
+            check_exposed_secrets(plan.config, plan.secrets, state, is_deployed=True, topology=plan.topology)
 
     run_program(program, stack="two", preview=True, secrets={"talos-stacks:login": LOGIN})
 
@@ -94,7 +95,7 @@ def test_empty_passphrase_stops_only_a_new_cluster(project, warnings, monkeypatc
     variables = {"variable": {PASSPHRASE: ""}, "file": {f"{PASSPHRASE}_FILE": str(project / "passphrase")}}
     for name, value in variables.get(source, {}).items():
         monkeypatch.setenv(name, value)
-    with pytest.raises(pulumi.RunError, match=r"passphrase of two is empty.*change-secrets-provider"):
+    with pytest.raises(pulumi.RunError, match=r"two.yaml: the passphrase is empty.*change-secrets-provider"):
         preview(project, encryptionsalt=salt(""))
     preview(project, state=[], encryptionsalt=salt(""))
     assert "change-secrets-provider" in warnings[-1]
@@ -142,3 +143,23 @@ def test_tracked_key_is_found_although_it_is_ignored_unless_a_filter_encrypts_it
     assert "git rm --cached" in finding.hint
     (tmp_path / ".gitattributes").write_text("secrets.yaml filter=git-crypt\n")
     assert list(keys_in_git(tmp_path, "secrets.yaml")) == []
+
+
+FOUNDATION = {"name": "two", "project": "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40", "zone": "fr-par-1"}
+KEYS = {"talos-stacks:scalewayAccessKey": "SCW" + "A" * 17, "talos-stacks:scalewaySecretKey": FOUNDATION["project"]}
+
+
+@pytest.mark.parametrize(
+    ("stored", "other", "error"),
+    [(KEYS, "one", "scalewaySecretKey: is stored in plaintext"), ({}, "two", "foundation.name: .* both two and one")],
+)
+def test_new_foundation_is_checked_too(tmp_path, stored, other, error):
+    (tmp_path / "patches").mkdir()
+    config = {"talos-stacks:foundation": FOUNDATION}
+    (tmp_path / "Pulumi.two.yaml").write_text(yaml.safe_dump({"config": config | stored}))
+    original = {"talos-stacks:foundation": FOUNDATION | {"name": other}}
+    (tmp_path / "Pulumi.one.yaml").write_text(yaml.safe_dump({"config": original}))
+    with pytest.raises(pulumi.RunError, match=error):
+        run_program(
+            lambda: Foundation("two", load_stack(folder=tmp_path).foundation), config=config, secrets=KEYS, stack="two"
+        )

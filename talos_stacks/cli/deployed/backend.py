@@ -22,7 +22,7 @@ from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.passphrase import (
     ask_for_passphrase,
-    describe_empty_passphrase,
+    empty_passphrase,
     reject_new_empty_passphrase,
 )
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json, run_pulumi
@@ -126,7 +126,7 @@ def create_stack(stack: StackRef) -> None:
 def set_secret(stack: StackRef, key: str, value: str) -> None:
     """Set a secret in a stack's config. Without ``--raw``, Pulumi would drop the newline that ends a file."""
     ask_for_passphrase(stack.name, stack.folder)
-    if problem := describe_empty_passphrase(stack.name, stack.folder):
+    if problem := next(empty_passphrase(stack.name, stack.folder), None):
         raise CliError(f"{key} was not stored: {problem}")
     _run(pulumi_executable(), stack, "config", "set", "--secret", "--raw", f"{PROJECT}:{key}", stdin=value)
 

@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import AfterValidator, Field
 
-from talos_stacks.topology.model import Model, reject
+from talos_stacks.topology.model import Exclusive, Model, reject
 from talos_stacks.topology.pasted_text import AsciiName
 from talos_stacks.topology.platforms.scaleway import PLATFORM
 from talos_stacks.topology.platforms.scaleway.node import Id
@@ -60,7 +60,7 @@ class PublicGateway(Part):
 
     address: Address = Field(examples=["203.0.113.10"])
     """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
-    ip: Id | None = None
+    ip: Annotated[Id | None, Exclusive("public address")] = None
     """The ID of the public address, from `scw vpc-gw ip create`. Required to create the gateway."""
     inside: Address | None = Field(default=None, examples=["172.16.20.2"])
     """The gateway's address in the private network, which becomes the nodes' default route. Omit it if an existing
@@ -92,8 +92,12 @@ class DatabasePassword(Model):
 
     version: Annotated[Integer, Field(ge=1)] = 1
     """Change this number to rotate the password. The database user is updated first, and then the secret."""
-    secret: Id | None = None
+    secret: Annotated[Id | None, Exclusive("secret")] = None
     """The ID of an existing secret to store the password in. By default, a new one is created."""
+
+
+def _user_of_existing_database(database: Database, _: object) -> list[str]:
+    return [f"{database.user} of {database.id}"] if database.id else []
 
 
 class Database(Part):
@@ -115,7 +119,7 @@ class Database(Part):
     """How often backups are taken, and how long they are kept."""
     name: Identifier = "app"
     """The name of the database for applications."""
-    user: Identifier = "app"
+    user: Annotated[Identifier, Exclusive("database user", _user_of_existing_database)] = "app"
     """The name of the database user for applications."""
     password: DatabasePassword = DatabasePassword()
     """Where the user's generated password is stored, and when it is rotated."""
@@ -145,7 +149,9 @@ class Foundation(Model):
     """A Scaleway project's network, database, buckets, registry and secrets. The API credentials are the stack secrets
     `scalewayAccessKey` and `scalewaySecretKey`."""
 
-    name: Name = Field(examples=["staging"])
+    name: Annotated[Name, Exclusive("name", lambda it, _: [f"{it.name} in project {it.project}"])] = Field(
+        examples=["staging"]
+    )
     """The foundation's name, which is used in the names of its Scaleway resources."""
     project: Id = Field(examples=["2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"])
     """The ID of the Scaleway project for all resources."""
