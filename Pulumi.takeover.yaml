@@ -33,6 +33,8 @@ config:
     backup: # an etcd snapshot is taken before the first node joins; create your own key with `talos-stacks etcd key`
       recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]
       to: s3://backups/takeover
+    waivers:
+      - { check: open-security-groups, reason: a firewall follows once the old machines are gone }
     kubeadm:
       nodes: # with a server ID, the update stops the machine itself
         - { name: master-1, role: controlplane, address: 10.30.0.11, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c21 }

@@ -155,6 +155,10 @@ class Finding:
     """Whether a component cannot start or a node cannot boot, so that no running cluster has this problem."""
     is_secret_image: bool = False
     """Whether the problem is a secret in the image of a Kubernetes component."""
+    blocks_if_new: bool = False
+    """Whether this warning is an error, unless the deployed cluster has it too. ``KnownFindings`` decides that."""
+    is_guess: bool = False
+    """Whether the config may well work, so that the finding stays a warning although its check also rejects."""
 
     @classmethod
     def at(cls, path: Path, value: object, message: str, hint: str, also: tuple[Path, ...] = ()) -> Finding:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.deployed.known_findings import KnownFindings, split_findings
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
@@ -65,7 +66,10 @@ _HIDDEN_REASON = (
 
 @dataclass(frozen=True)
 class Plan(plan.Plan):
-    """A validated topology with its rendered patches, in which placeholders stand for secrets."""
+    """A validated topology with its rendered patches, in which placeholders stand for secrets.
+
+    ``warned`` has the findings that wait for the state, which decides whether they are errors.
+    """
 
     config: pulumi.Config
     """The config namespace with the secrets that patches and platforms use."""
@@ -169,7 +173,8 @@ def prepare(
         raise validation_error(errors)
     bind_plan(raw, rendered, validation.secrets_source)
     orphans = find_orphaned_patches(rendered.topology, project_folder())
-    warnings: list[Finding | str] = [*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)]
+    warnings: list[Finding | str] = [finding for finding in validation.warnings if not finding.blocks_if_new]
+    warnings += [*orphans, *check_firewall_lockout(rendered.topology)]
     warnings += file.emptied if file else ()
     for warning in warnings:
         pulumi.log.warn(str(_with_line(warning)))
@@ -186,6 +191,7 @@ def prepare(
         config,
         source,
         settings=raw,
+        warned=tuple(finding for finding in validation.warnings if finding.blocks_if_new),
         secret_manifests=rendered.secret_manifests,
         bootstrap_manifests=rendered.bootstrap_manifests,
     )
@@ -229,6 +235,16 @@ def _platform_requirements(
     if opts and (provider := KINDS[kind].provider) and has_provider(opts, provider.package):
         return dict.fromkeys(module.lifecycle_secrets(topology), needed_by), {}
     return dict.fromkeys(platform_secrets(topology), needed_by), module.environment(topology)
+
+
+def new_findings(known: KnownFindings) -> list[Finding]:
+    """Return the plan's findings that the deployed cluster does not have, and log the others as warnings."""
+    instructions = current_program().instructions
+    adds_nothing = instructions.is_deletion_check or instructions.is_rehearsal_base
+    errors, warnings = split_findings(known.plan.warned, lambda finding: adds_nothing or known.has(finding))
+    for warning in warnings:
+        pulumi.log.warn(str(_with_line(warning)))
+    return errors
 
 
 def check_changes(edits: StackChange, other_errors: Iterable[Finding | str]) -> None:

@@ -10,6 +10,7 @@ from talos_stacks.internal_variables import (
     DEADLINE,
     MANAGED_PORT_FORWARDS,
     ONLY_STATE,
+    REHEARSAL_BASE,
     RELAYS_MESSAGES,
     UNREACHABLE_VMS,
     stacks_with_open_ports,
@@ -28,6 +29,7 @@ class Instructions:
     deadline: str = ""
     relays_messages: bool = False
     stacks_with_open_ports: frozenset[str] = frozenset()
+    is_rehearsal_base: bool = False
 
     @classmethod
     def from_environment(cls) -> Self:
@@ -41,4 +43,5 @@ class Instructions:
             deadline=os.environ.get(DEADLINE, ""),
             relays_messages=bool(os.environ.get(RELAYS_MESSAGES)),
             stacks_with_open_ports=stacks_with_open_ports(),
+            is_rehearsal_base=bool(os.environ.get(REHEARSAL_BASE)),
         )

@@ -16,6 +16,8 @@ from talos_stacks.pulumi_state.index import StateIndex
 
 BEGUN, TARGETS, FINISHED = "begunUpdate", "begunTargets", "finishedUpdate"
 """The outputs. Only ``TARGETS`` is a secret, so the other two can be read without the stack's key."""
+KNOWN_FINDINGS = "knownFindings"
+"""The output beside ``BEGUN`` that has the keys of the findings that the cluster has run with."""
 
 
 @dataclass(frozen=True)

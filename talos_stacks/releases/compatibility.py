@@ -16,6 +16,8 @@ class Defect:
     """The source: the number of an issue in github.com/siderolabs/talos."""
     trigger: tuple[str, str] | None = None
     """The document kind and the field that must be set for the fault to occur. None if that cannot be told."""
+    scheduler_only: bool = False
+    """Whether the defect needs a scheduler config."""
 
 
 @dataclass(frozen=True)
@@ -55,8 +57,13 @@ def _v1(minor: int) -> Contract:
 _DEFECTS_1_10 = (Defect(0, "has a containerd that crashes", 10855),)
 _DEFECTS_1_13 = (
     Defect(1, "was withdrawn as broken", 13312),
-    Defect(2, "crashes kube-scheduler before Kubernetes v1.36 if the scheduler config has plugins", 13350),
-    Defect(3, "starts no control plane pod if the scheduler config has an integer", 13445),
+    Defect(
+        2,
+        "crashes kube-scheduler before Kubernetes v1.36 if the scheduler config has plugins",
+        13350,
+        scheduler_only=True,
+    ),
+    Defect(3, "starts no control plane pod if the scheduler config has an integer", 13445, scheduler_only=True),
 )
 _DEFECTS_1_14 = tuple(
     Defect(

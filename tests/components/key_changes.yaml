@@ -42,7 +42,7 @@ stack:
   remoteAccess: {talosEndpoints: [vpn-1.example.net, "vpn-2.example.net:50001"], kubernetesUrl: "https://vpn.example.net:6443"}
   talosAccess: {on-call: "os:operator"}
   kubelet: {servingCertificates: {approver: v0.10.0, metricsServer: v0.8.1}}
-  firewall: {talosApi: [10.10.200.0/24], kubernetesApi: [10.10.200.0/24], kubelet: [10.10.210.0/28],
+  firewall: {talosApi: [10.10.200.0/24], kubernetesApi: [0.0.0.0/0], kubelet: [10.10.210.0/28],
     workloads: {web: {tcp: [http, https], udp: [443], sources: [10.10.220.0/24]}}}
   imageFactory: https://factory.example.net
   manifests:
@@ -50,7 +50,7 @@ stack:
     gitops: {tool: flux, repository: ssh://git@git.example.net/clusters, path: demo, revision: main, knownHosts: [git.example.net ssh-ed25519 AAAA], prune: false}
   images:
     default: {}
-    own: {extensions: [siderolabs/iscsi-tools], extraKernelArgs: [quiet], secureBoot: false, overlay: {image: siderolabs/sbc-raspberrypi, name: rpi_generic, options: {a: 1}}}
+    own: {extensions: [siderolabs/iscsi-tools, siderolabs/util-linux-tools], extraKernelArgs: [quiet], secureBoot: false, overlay: {image: siderolabs/sbc-raspberrypi, name: rpi_generic, options: {a: 1}}}
   zones:
     a: {network: 10.10.1.0/24, registryMirrors: {docker.io: [https://docker.example.net]}, storage: true}
     b: {network: 10.10.2.0/24, gateway: 10.10.2.1, registryMirrorsOf: a, storage: true}

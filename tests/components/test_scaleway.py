@@ -200,12 +200,7 @@ def test_talos_provider_reaches_nodes_through_port_forwards() -> None:
     assert {rule["protocol"] for rule in rules} == {"tcp"} and not of_kind(small(), "PublicGatewayPatRule")
 
 
-def test_exposed_unconfigured_nodes_cause_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
-    risk = "until a new node is configured, it accepts a machine config from anyone who finds its port"
-    configured = [
-        {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": f"urn:pulumi:x::y::z::{name}"}
-        for name in ("cp-01", "worker-01")
-    ]
+def test_permanent_port_forwards_cause_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
     warnings: list[str] = []
     monkeypatch.setattr(pulumi.log, "warn", warnings.append)
 
@@ -216,11 +211,9 @@ def test_exposed_unconfigured_nodes_cause_a_warning(monkeypatch: pytest.MonkeyPa
         )
         return [*warnings]
 
-    assert warned("during-up", []) == [f"platform.talosApi.open: cp-01 and worker-01: {risk}"]
-    assert warned("during-up", configured[:1]) == [f"platform.talosApi.open: worker-01: {risk}"]
-    assert warned("during-up", configured) == warned(False, []) == []
+    assert warned("during-up", []) == warned(False, []) == []
     rule = {"type": "scaleway:network:PublicGatewayPatRule", "outputs": {"createdAt": "2026-08-01T09:00:00Z"}}
-    (warning,) = warned(True, [*configured, rule])
+    (warning,) = warned(True, [rule])
     assert "open to the Internet since 2026-08-01T09:00:00Z" in warning
 
 

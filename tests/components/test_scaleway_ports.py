@@ -7,7 +7,7 @@ from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.open_port import open_kubernetes_port
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site
-from tests.e2e.support.small import small_cluster
+from tests.e2e.support.small import LOAD_BALANCERS, small_cluster
 
 pytestmark = pytest.mark.slow
 
@@ -16,6 +16,7 @@ def cluster(talos="during-up", *, kubernetes=True):
     raw = small_cluster("scaleway")
     raw["platform"] |= {"loadBalancer": "LB-S", "talosApi": {"open": talos}, "kubernetesApi": {"open": kubernetes}}
     raw["firewall"] = {"talosApi": "198.51.100.7/32", "kubernetesApi": ["198.51.100.9/32", "192.0.2.0/24"]}
+    raw["firewall"] |= LOAD_BALANCERS
     return raw | {"apiServer": {"loadBalancers": ["10.30.0.5"]}, "endpoint": "https://10.30.0.5:6443"}
 
 

@@ -14,7 +14,7 @@ from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
-from tests.e2e.support.small import small_cluster
+from tests.e2e.support.small import LOAD_BALANCERS, OPEN_FORWARDS, small_cluster
 from tests.versions import TALOS
 
 pytestmark = pytest.mark.slow
@@ -34,7 +34,7 @@ def cluster(operator=None, **platform):
     raw = small_cluster("scaleway")
     raw["platform"] |= platform
     if operator:
-        raw["firewall"] = {"talosApi": f"{operator}/32", "kubernetesApi": f"{operator}/32"}
+        raw["firewall"] = {"talosApi": f"{operator}/32", "kubernetesApi": f"{operator}/32", **LOAD_BALANCERS}
     return raw
 
 
@@ -135,11 +135,13 @@ def test_adopted_instance_gets_the_rule_only_after_its_import(stack):
     assert admitted(stack) == {OFFICE, PEER}
 
 
-def test_forwards_without_a_firewall_stop_a_new_stack_and_warn_in_an_existing_one(stack, tmp_path_factory, warnings):
+def test_forwards_without_a_firewall_stop_a_new_stack_and_warn_in_an_existing_one(tmp_path, warnings):
     raw, missing = cluster(talosApi={"open": "during-up"}), "firewall.talosApi: is missing, so anyone on the Internet"
-    assert stack.preview(raw) == [] and any(missing in line for line in warnings)
+    stack = Deployment(Site("scaleway", tmp_path))
     with pytest.raises(pulumi.RunError, match=missing):
-        Deployment(Site("scaleway", tmp_path_factory.mktemp("new"))).preview(raw)
+        stack.preview(raw)
+    stack.up(raw | OPEN_FORWARDS)
+    assert stack.preview(raw) == [] and any(missing in line for line in warnings)
 
 
 @pytest.mark.parametrize(("others", "is_unnoticed"), [({}, True), ({"type": "PRO2-S"}, False)])

@@ -9,7 +9,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from tests.cli.new_answers import OUTSIDE
 from tests.e2e.support.killing import background_command, up_log
 from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, new_stack, open_ports
-from tests.e2e.support.small import small_cluster
+from tests.e2e.support.small import OPEN_FORWARDS, small_cluster
 from tests.e2e.support.upgrades import set_talos_version
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 from tests.waiting import eventually
@@ -47,7 +47,7 @@ def test_commands_share_the_ports_and_close_them_however_they_end(platform, answ
 
 
 def test_plan_undoes_an_upgrade_that_was_canceled_in_a_reboot(rehearsal):
-    rehearsal.topology = small_cluster("scaleway")
+    rehearsal.topology = small_cluster("scaleway") | OPEN_FORWARDS
     rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}}
     rehearsal.save()
     plan = str(rehearsal.project / "plan-lab.json")

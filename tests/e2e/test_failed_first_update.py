@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.documents import document
-from tests.e2e.support.small import small_cluster
+from tests.e2e.support.small import LOAD_BALANCERS, small_cluster
 from tests.versions import CONTRACT_1_13, DEFAULT, NEXT_TALOS_PATCH
 from tests.waiting import eventually
 
@@ -31,7 +31,11 @@ def start(rehearsal, kind="bare-metal", control_planes=1, **topology):
         cluster["network"] |= {"vip": "10.30.0.5", "interface": "eth0"}
     if kind == "scaleway":
         cluster["platform"]["talosApi"] = {"open": True}
-        cluster["firewall"] = {"talosApi": ["0.0.0.0/1", "128.0.0.0/1"], "kubernetesApi": ["0.0.0.0/0"]}
+        cluster["firewall"] = {
+            "talosApi": ["0.0.0.0/1", "128.0.0.0/1"],
+            "kubernetesApi": ["0.0.0.0/0"],
+            **LOAD_BALANCERS,
+        }
     rehearsal.topology = cluster
     rehearsal.save()
     rehearsal.start()

@@ -15,7 +15,7 @@ from tests.components.mocked import Request, requests
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.kubernetes_api import scheduling_summary
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal, kind_and_name
-from tests.e2e.support.small import small_cluster
+from tests.e2e.support.small import OPEN_FORWARDS, small_cluster
 from tests.e2e.support.upgrades import set_talos_version
 from tests.versions import INSTALLED_KUBERNETES, NEXT_TALOS_PATCH
 
@@ -137,6 +137,7 @@ def deploy_with_cni_chart(rehearsal: Rehearsal, kind: str) -> None:
     rehearsal.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     rehearsal.topology["network"]["cni"] = "none"
     if kind == "scaleway":  # The first update must reach the nodes through port forwards that it creates itself.
+        rehearsal.topology |= OPEN_FORWARDS
         rehearsal.topology["platform"]["talosApi"] = {"open": True}
     chart = {"repository": "https://charts.example.net", "version": "1.0.0", "digest": f"sha256:{'0' * 64}"}
     rehearsal.topology["manifests"]["charts"] = {"network": chart}
@@ -208,7 +209,7 @@ def test_cluster_runs_pods_is_upgraded_and_is_destroyed(
 @pytest.mark.exhaustive
 def test_first_update_fails_until_the_cloud_controller_has_a_valid_key(rehearsal, monkeypatch):
     monkeypatch.setenv("LAB_KUBERNETES", "real")
-    rehearsal.topology = small_cluster("scaleway")
+    rehearsal.topology = small_cluster("scaleway") | OPEN_FORWARDS
     rehearsal.topology["platform"]["talosApi"] = {"open": True}
     rehearsal.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
     rehearsal.topology["rollout"] = {"timeout": 90}

@@ -11,7 +11,7 @@ from tests.e2e.support import etcd_api
 from tests.e2e.support.lost_state import LostState
 from tests.e2e.support.patches import token_issuer
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
-from tests.e2e.support.small import small_cluster
+from tests.e2e.support.small import OPEN_FORWARDS, small_cluster
 from tests.e2e.support.talos_api import reset_node
 from tests.simulator.machine.etcd_load import MIB, quota_patch
 from tests.waiting import eventually
@@ -108,6 +108,7 @@ def add_scaleway_ids(topology, ids):
 def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal, kind, add_ids) -> None:
     use_small_cluster(rehearsal, kind)
     if kind == "scaleway":
+        rehearsal.topology |= OPEN_FORWARDS
         rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}}
         rehearsal.save()
     with rehearsal.deployed():

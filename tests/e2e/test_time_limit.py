@@ -8,7 +8,7 @@ from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.new_stack import open_ports
 from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import UP, Rehearsal
-from tests.e2e.support.small import small_cluster
+from tests.e2e.support.small import OPEN_FORWARDS, small_cluster
 from tests.e2e.support.time_limit import day_passes_at, install_clock
 from tests.e2e.support.upgrades import CONTROL_PLANES, NODES, WORKERS, assert_converged, set_talos_version
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
@@ -80,7 +80,7 @@ def test_kubernetes_upgrade_pauses_before_it_begins_and_before_the_kubelets(rehe
 
 def test_vms_are_resized_replaced_and_retired_across_windows_with_closed_ports(rehearsal: Rehearsal) -> None:
     install_clock(rehearsal)
-    rehearsal.topology = small_cluster("scaleway")
+    rehearsal.topology = small_cluster("scaleway") | OPEN_FORWARDS
     rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}}
     nodes = rehearsal.topology["nodes"]
     nodes.append(nodes[1] | {"name": "small-worker-2", "address": "10.30.0.122"})

@@ -35,6 +35,7 @@ pytestmark = pytest.mark.slow
 TESTED_ELSEWHERE = {
     "firewall-node-ports",
     "floating-endpoint",
+    *("open-port-forwards", "open-security-groups"),
     *("disk-name", "disk-twice", "etcd-second-network", "grub-only-arguments", "unusable-address"),
     *("cilium-dns", "cilium-pod-network", "cilium-ports", "cilium-services"),
     "unlike-peers",

@@ -2,8 +2,9 @@
 
 import argparse
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from talos_stacks.cli.options import (
     selected_stack_names,
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
+from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
 from talos_stacks.cli.project.config_size import check_config_size
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
@@ -23,12 +25,14 @@ from talos_stacks.cli.project.keys import key_errors, key_warnings, missing_secr
 from talos_stacks.cli.project.stack_order import check_stack_order
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.workflows import unguarded_workflows
+from talos_stacks.deployed.known_findings import by_node, finding_key, split_findings
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
-from talos_stacks.findings import Finding, format_path, plural
+from talos_stacks.findings import Finding, format_path, join_names, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.project import ignored_stack_files
 from talos_stacks.pulumi_cli.console.hints import address_hints_to
+from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import StackFileError, project_file_errors
 from talos_stacks.validation import validate_stack
 
@@ -50,6 +54,9 @@ It also warns about a misnamed stack file, such as Pulumi.NAME.yml, and about a 
 applies plans without checking their approval.
 Warnings go to stderr and do not affect the exit code.
 
+Some findings stop only an update that introduces them. This command does not read the state, so it
+reports them all, unless --from-rev names a revision that has them too.
+
 A finding ends with its check id in brackets. To accept it, add a waiver to the stack file:
   waivers:
     - { check: worker-taint, node: worker-01, reason: the cloud controller removes the taint }
@@ -60,6 +67,7 @@ _EPILOG = """examples:
   talos-stacks check
   talos-stacks check --stack prod
   talos-stacks check --output json | jq -r '.findings[].check'
+  talos-stacks check --from-rev main
   talos-stacks check --list
 
 exit codes:
@@ -79,6 +87,11 @@ def add(parsers: Parsers) -> None:
         action="store_true",
         help="report missing secrets as warnings, for a rehearsal or for CI without secrets",
     )
+    parser.add_argument(
+        "--from-rev",
+        metavar="REV",
+        help="the Git revision that is deployed; only warn about its findings if an update would accept them",
+    )
     parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use in waivers")
     parser.add_argument("--rules", action="store_true", help="deprecated alias of --list")
 
@@ -90,7 +103,7 @@ def run(options: argparse.Namespace) -> int:
     if options.list or options.rules:
         return _list_checks(options)
     folder = resolve_project(options)
-    results = [_read_and_check(name, folder, options.without_secrets) for name in selected_stack_names(options)]
+    results = [_read_and_check(name, folder, options) for name in selected_stack_names(options)]
     project_findings, project_warnings = ((), ()) if options.stack else _check_project(results, folder / "patches")
     results = [
         replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))
@@ -145,10 +158,13 @@ def _list_checks(options: argparse.Namespace) -> int:
     return 0
 
 
-def _read_and_check(name: str, folder: Path, without_secrets: bool) -> StackResult:
+def _read_and_check(name: str, folder: Path, options: argparse.Namespace) -> StackResult:
+    known = cache(lambda: _findings_in_revision(name, folder, options.from_rev) if options.from_rev else set())
     try:
         file = read(name, folder)
-        result = check_stack(file, without_secrets=without_secrets)
+        result = check_stack(
+            file, without_secrets=options.without_secrets, is_known=lambda finding: finding_key(finding) in known()
+        )
     except StackFileError as error:
         return StackResult(name, error.findings)
     for warning in result.warnings:
@@ -158,8 +174,23 @@ def _read_and_check(name: str, folder: Path, without_secrets: bool) -> StackResu
     return replace(result, warnings=tuple(map(file.locate, result.warnings)))
 
 
-def check_stack(file: StackFile, *, without_secrets: bool = False) -> StackResult:
-    """Run all checks of one stack, and print nothing. Raises StackFileError."""
+def _findings_in_revision(name: str, folder: Path, revision: str) -> set[str]:
+    """Return the keys of a stack's findings in a Git revision. Raises CliError."""
+    with revisions.tree(folder, revision) as old:
+        try:
+            findings = check_stack(read(name, old)).findings if name in stackfile.names(old) else ()
+        except StackFileError:  # such a stack was not deployed
+            return set()
+    return {finding_key(part) for finding in findings for part in by_node(finding)}
+
+
+def check_stack(
+    file: StackFile, *, without_secrets: bool = False, is_known: Callable[[Finding], bool] = lambda _: False
+) -> StackResult:
+    """Run all checks of one stack, and print nothing. Raises StackFileError.
+
+    ``is_known`` says whether the deployed cluster has a finding that blocks only if it is new.
+    """
     findings, foundation_warnings = foundation_findings(file)
     if not file.has_cluster:
         return _finish_result(
@@ -171,9 +202,10 @@ def check_stack(file: StackFile, *, without_secrets: bool = False) -> StackResul
     if plan is None:
         return _finish_result(file, None, (), findings)
     missing = tuple(missing_secrets(file, plan))
+    new, remaining = split_findings(validation.warnings, is_known)
     warnings = (
         *file.emptied,
-        *validation.warnings,
+        *remaining,
         *foundation_warnings,
         *key_warnings(file, plan),
         *(missing if without_secrets else ()),
@@ -184,6 +216,7 @@ def check_stack(file: StackFile, *, without_secrets: bool = False) -> StackResul
         *check_cluster_foundation(file, plan.topology),
         *check_stack_order(file, plan.topology),
         *findings,
+        *new,
     )
     return _finish_result(file, plan, warnings, errors if without_secrets else (*missing, *errors))
 
@@ -231,6 +264,11 @@ def _format_results(results: list[StackResult]) -> Iterator[str]:
         yield f"{result.name}: {summary}"
         for finding in result.findings:
             yield f"  {finding}"
+        if checks := sorted({finding.check for finding in result.findings if finding.blocks_if_new and finding.check}):
+            yield (
+                f"  an update accepts {join_names(checks)} where the cluster already runs with it; for this command,"
+                " add a waiver, or pass the deployed revision as --from-rev"
+            )
 
 
 def _format_count(count: int) -> str:

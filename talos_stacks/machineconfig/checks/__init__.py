@@ -8,7 +8,7 @@ import inspect
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
+from typing import Generic, Literal, TypeVar
 
 from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks import (
@@ -26,6 +26,7 @@ from talos_stacks.machineconfig.checks import (
     disk_names,
     disks,
     encryption,
+    exposure,
     extensions,
     file_syntax,
     files,
@@ -108,6 +109,10 @@ class Check(Generic[S]):
     A patch that passes is then not checked again for the next such node."""
     fatal: bool = False
     """Whether every finding ``is_fatal``. A check that also has other findings sets that field itself."""
+    scope: Literal["node", "cluster"] | None = None
+    """Makes the findings errors only if they are new: to their node, or to the cluster. Otherwise they are warnings.
+
+    The check also runs on the deployed configs, and its messages identify the findings."""
 
     @property
     def summary(self) -> str:
@@ -117,7 +122,8 @@ class Check(Generic[S]):
     def findings(self, target: S) -> Iterator[Finding]:
         """Run the check and tag each finding with the check id."""
         for finding in self.find(target):
-            yield finding_with_markers(replace(finding, check=self.id, is_fatal=self.fatal or finding.is_fatal))
+            is_fatal, blocks = self.fatal or finding.is_fatal, bool(self.scope) and not finding.is_guess
+            yield finding_with_markers(replace(finding, check=self.id, is_fatal=is_fatal, blocks_if_new=blocks))
 
 
 def docstring_summary(function: Callable[..., object]) -> str:
@@ -169,12 +175,12 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
 """Checks of rendered patches, in reporting order."""
 
 WARNING_CHECKS: tuple[Check[NodePatches], ...] = (
-    Check("secret-in-clear", secrets.check_plaintext_secrets, per_patch=True),
+    Check(secrets.IN_PLAINTEXT, secrets.check_plaintext_secrets, per_patch=True, scope="cluster"),
     Check("overwritten", managed_fields.check_overwritten_fields),
     Check("grub-only-arguments", machine.check_grub_only_arguments),
     Check("empty-search-domains", search_domains.check_empty_search_domains),
 )
-"""Checks of rendered patches that only warn."""
+"""Checks of rendered patches that only warn, or that reject only what is new."""
 
 FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check(TALOS_REJECTS, final.check_talos_errors, ignores_placeholders=True),
@@ -183,7 +189,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("custom-links", custom_links.check_custom_links),
     Check("no-address", address_source.check_address_source),
     Check("no-address-guess", address_source.check_doubtful_address_source, warning=True),
-    Check("release-defect", releases.check_release_defects, warning=True),
+    Check("release-defect", releases.check_release_defects, scope="cluster"),
     Check("api-certificate", final.check_api_server_sans),
     Check("api-port", final.check_api_server_port),
     Check("machine-certificate", final.check_machine_sans),
@@ -203,13 +209,15 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("kubeadm-snapshot", takeover.check_etcd_backup),
     Check("whole-disk", disks.check_disk_selectors, ignores_placeholders=True),
     Check("whole-disk-guess", disks.check_ambiguous_selectors, warning=True),
-    Check("disk-name", disk_names.check_disk_names, warning=True, ignores_placeholders=True),
+    Check("disk-name", disk_names.check_disk_names, scope="node", ignores_placeholders=True),
     Check("too-large", disks.check_system_disk_capacity, ignores_placeholders=True),
-    Check("no-room", disks.check_ephemeral_limit, warning=True),
+    Check("no-room", disks.check_ephemeral_limit, scope="node"),
     Check("mount", mounts.check_mounts, warning=True, ignores_placeholders=True),
+    Check(exposure.SECURITY_GROUPS, exposure.check_security_groups, scope="cluster"),
+    Check(exposure.PORT_FORWARDS, exposure.check_port_forwards, scope="node"),
     Check("firewall-locks-out", firewall.check_required_ports),
     Check("firewall-drops-answers", firewall.check_dropped_replies),
-    Check(firewall.NODE_PORTS_CHECK, firewall.check_closed_node_ports, warning=True),
+    Check(firewall.NODE_PORTS_CHECK, firewall.check_closed_node_ports, scope="cluster"),
     Check("vlan-mtu", links.check_vlan_mtu, ignores_placeholders=True),
     Check("default-route-twice", links.check_default_routes, ignores_placeholders=True),
     Check("link-name", links.check_link_names),
@@ -226,8 +234,8 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("unreached-gateway", addresses.check_route_gateways, ignores_placeholders=True),
     Check("node-mask", pods.check_node_cidr_mask, ignores_placeholders=True),
     Check("pods-without-addresses", pods.check_max_pods, warning=True, ignores_placeholders=True),
-    Check("second-cni", second_cni.check_second_cni, warning=True),
-    Check("cilium-services", cilium.check_service_proxy, warning=True),
+    Check("second-cni", second_cni.check_second_cni, scope="cluster"),
+    Check("cilium-services", cilium.check_service_proxy, scope="cluster"),
     Check("mirror-path", registries.check_missing_mirror_path, ignores_placeholders=True),
     Check("mirror-path-twice", registries.check_doubled_mirror_path, warning=True, ignores_placeholders=True),
     Check("unused-credential", registries.check_unused_credentials, warning=True),
@@ -249,25 +257,25 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("file-outside-var", files.check_file_locations, ignores_placeholders=True, fatal=True),
     Check("unseen-file", files.check_file_access, ignores_placeholders=True, fatal=True),
     Check("authentication-twice", files.check_authentication_config, ignores_placeholders=True, fatal=True),
-    Check("unwritten-file", files.check_missing_files, warning=True, ignores_placeholders=True, fatal=True),
+    Check("unwritten-file", files.check_missing_files, scope="node", ignores_placeholders=True, fatal=True),
     Check("file-syntax", file_syntax.check_file_syntax),
     Check("file-syntax-guess", file_syntax.check_other_file_syntax, warning=True, ignores_placeholders=True),
     Check("containerd-ignores", containerd.check_ignored_settings, warning=True),
     Check("audit-policy", policies.check_audit_policy),
     Check("first-match", first_match.check_fatal_first_matches),
     Check("unreached", first_match.check_unreachable_rules, warning=True),
-    Check("anonymous-access", policies.check_anonymous_access, warning=True),
+    Check("anonymous-access", policies.check_anonymous_access, scope="cluster"),
     Check(talos_access.ADMIN, talos_access.check_admin_role),
     Check("talos-access-disabled", talos_access.check_not_disabled),
     Check("talos-access-namespaces", talos_access.check_shared_roles, warning=True),
     Check("talos-access-audit", talos_access.check_audit_stages),
     Check("talos-access-identity", talos_access.check_authenticator, warning=True),
-    Check("talos-access-secret", manifests.check_exposed_secrets, warning=True),
+    Check(manifests.READABLE_SECRET, manifests.check_exposed_secrets, scope="cluster"),
     Check("static-pod", static_pods.check_static_pod_fields, ignores_placeholders=True),
     Check("static-pod-twice", static_pods.check_static_pod_names),
     Check("missing-extension", extensions.check_required_extensions),
-    Check("extension-waits", extensions.check_extension_configs, warning=True),
-    Check("longhorn-extensions", extensions.check_longhorn_extensions, warning=True),
+    Check("extension-waits", extensions.check_extension_configs, scope="node"),
+    Check("longhorn-extensions", extensions.check_longhorn_extensions, scope="node"),
     Check("empty-unsets-nothing", ignored_empty_values.check_empty_values),
     Check("delete-misses", contract_format.check_ineffective_deletes, warning=True),
     Check(REMOVED_BY_IMPORT, check_removed_values, warning=True),
@@ -280,16 +288,24 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
-    Check("disk-twice", disk_names.check_shared_disks, warning=True),
+    Check("disk-twice", disk_names.check_shared_disks, scope="node"),
     Check(peers.UNLIKE_PEERS, peers.check_setup_of_peers, warning=True),
-    Check(cilium.PORTS, cilium.check_ports, warning=True),
+    Check(cilium.PORTS, cilium.check_ports, scope="cluster"),
     Check(cilium.POD_NETWORK, cilium.check_pod_network, warning=True),
     Check(cilium.DNS, cilium.check_dns, warning=True),
 )
 """Checks that compare the final configs of all nodes."""
 
+SCOPES: Mapping[str, str] = {
+    **{check.id: check.scope for check in WARNING_CHECKS if check.scope},
+    **{check.id: check.scope for check in FINAL_CHECKS if check.scope},
+    **{check.id: check.scope for check in STACK_CHECKS if check.scope},
+}
+"""The checks that reject only what is new, each with its ``scope``."""
+
 _WARNING_IDS = frozenset(
     (
+        *SCOPES,
         *(check.id for check in WARNING_CHECKS),
         *(check.id for check in FINAL_CHECKS if check.warning),
         *(check.id for check in STACK_CHECKS if check.warning),

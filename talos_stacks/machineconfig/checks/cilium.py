@@ -19,7 +19,7 @@ COMPARISONS: dict[str, Comparison] = {
 
 
 def check_ports(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
-    """Warn when the firewall or the security groups block traffic that Cilium's settings need."""
+    """Reject rules that block the traffic between nodes that Cilium needs, and warn about its other ports."""
     return _compare(finals, COMPARISONS[PORTS])
 
 
@@ -34,7 +34,7 @@ def check_dns(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
 
 
 def check_service_proxy(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when kube-proxy is off, and Cilium does not replace it."""
+    """Reject turning kube-proxy off if Cilium does not replace it."""
     # A cluster that ran before the stack may have a kube-proxy of its own.
     if not final.node.is_controlplane or final.topology.is_taken_over or final.topology.kubeadm:
         return
@@ -54,5 +54,6 @@ def _compare(finals: Sequence[FinalConfig], comparison: Comparison) -> Iterator[
         for final in finals:
             for mismatch in comparison(CiliumOnNode(part.cilium, final, part.cilium)):
                 finding = source.finding(mismatch.message, mismatch.hint, path=part.path)
-                yield replace(finding, location=replace(finding.location, nodes=(final.node.name,)))
+                location = replace(finding.location, nodes=(final.node.name,))
+                yield replace(finding, location=location, is_guess=mismatch.is_optional)
         return

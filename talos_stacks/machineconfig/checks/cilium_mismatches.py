@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.checks.firewall import readable_firewall
@@ -25,6 +25,8 @@ class Mismatch:
 
     message: str
     hint: str
+    is_optional: bool = False
+    """Whether only a feature fails that the cluster may not use."""
 
 
 @dataclass(frozen=True)
@@ -40,7 +42,7 @@ class CiliumOnNode:
         if len(self.final.topology.nodes) > 1:
             yield from self._find_blocked_between_nodes()
         if firewall := readable_firewall(self.final):
-            yield from self._find_blocked_clients(firewall)
+            yield from (replace(mismatch, is_optional=True) for mismatch in self._find_blocked_clients(firewall))
 
     def find_unroutable_pods(self) -> Iterator[Mismatch]:
         """Yield the differences between Cilium's pod network and that of Talos and the platform."""

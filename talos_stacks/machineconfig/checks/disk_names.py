@@ -2,10 +2,13 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.values import get
+from talos_stacks.topology import BareMetalNode
+from talos_stacks.topology.disk import Disk
 
 _DEVICES = ("machine", "disks", "*", "device")
 _DEVICE_NAME = r"/dev/[\w*?-]+"
@@ -19,7 +22,7 @@ _UNSTABLE = "may refer to a different disk after a reboot"
 
 
 def check_disk_names(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when a patch names a data disk like /dev/sdb, which may be another disk after a reboot, or one that is used.
+    """Reject a disk in machine.disks that is used, or named like /dev/sdb, and warn about such a name in a selector.
 
     Talos resolves machine.disks at every boot, and mounts the partitions of whichever disk has that name then.
     """
@@ -36,14 +39,15 @@ def check_disk_names(final: FinalConfig) -> Iterator[Finding]:
         if not is_whole_disk and (found := _BY_NAME.search(match)):
             message = f"the selector of {title} names {found[1] or found[2]}, which {_UNSTABLE}"
             hint = "match by wwid or serial, as shown by talosctl get disks; an existing partition stays where it is"
-            yield final.finding(message, hint, title=title, path=path)
+            yield replace(final.finding(message, hint, title=title, path=path), is_guess=True)
 
 
 def check_shared_disks(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
-    """Warn when patches give two nodes a disk with the same WWID: one lacks it, or they overwrite each other's data."""
+    """Reject a disk with the same WWID on two nodes: one lacks it, or they overwrite each other's data."""
+    yield from _check_declared_disks(finals)
     owners: dict[str, FinalConfig] = {}
     for final in finals:
-        declared = {disk.wwid for disk in final.node.other_disks}  # a rule of the stack file compares those
+        declared = {disk.wwid for disk in final.node.other_disks}
         for title, path, wwid in _wwids(final):
             other = owners.setdefault(wwid, final)
             if other is not final and wwid not in declared:
@@ -52,6 +56,24 @@ def check_shared_disks(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
                 finding = final.finding(message, hint, title=title, path=path, value=wwid)
                 if not final.is_about_placeholder(finding):
                     yield finding
+
+
+def _check_declared_disks(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+    """Compare the disks in the stack file. One that no config uses yet does no harm."""
+    owners: dict[str, FinalConfig] = {}
+    for final in finals:
+        node = final.node
+        if not isinstance(node, BareMetalNode):
+            continue
+        named: dict[Path, Disk] = {("disks", name): disk for name, disk in node.disks.items()}
+        disks = named if node.install_disk in named.values() else {("installDisk",): node.install_disk, **named}
+        for path, disk in disks.items():
+            if disk.wwid and (other := owners.setdefault(disk.wwid, final)) is not final:
+                message = f"is also the WWID of a disk on {other.node.name}"
+                hint = f"use the WWID that talosctl get disks shows for {node.name}"
+                finding = Finding.at((*final.topology.place_of(node), *path), disk.wwid, message, hint)
+                is_used = disk.wwid in final.text and disk.wwid in other.text
+                yield replace(finding, location=replace(finding.location, nodes=(node.name,)), is_guess=not is_used)
 
 
 def _wwids(final: FinalConfig) -> Iterator[tuple[str, Path, str]]:

@@ -119,7 +119,7 @@ def check_ambiguous_selectors(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_ephemeral_limit(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when a volume is on the system disk and EPHEMERAL has no size limit, because EPHEMERAL fills the disk."""
+    """Reject a volume on the system disk if EPHEMERAL has no size limit, because EPHEMERAL fills the disk."""
     for title, _, provisioning in final.all_at("provisioning", kinds=("VolumeConfig",)):
         if title == "VolumeConfig/EPHEMERAL" and provisioning.keys() & {"maxSize", "diskSelector"}:
             return

@@ -58,7 +58,7 @@ def check_required_extensions(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_extension_configs(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when an extension service lacks its config or its kernel module, because the node never finishes booting."""
+    """Reject an extension service without its config or its kernel module, because the node never finishes booting."""
     image = final.topology.image_of(final.node)
     configured = {document.name for document in final.configuration.of_kind("ExtensionServiceConfig")}
     for extension in _NEEDS_SERVICE_CONFIG:
@@ -77,7 +77,7 @@ def check_extension_configs(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_longhorn_extensions(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when a stack uses Longhorn, and a node that runs pods lacks a system extension that Longhorn needs."""
+    """Reject a node that runs pods and lacks a system extension that Longhorn needs, if the stack uses Longhorn."""
     topology, node = final.topology, final.node
     has_preset = any(check.preset == "longhorn" for check in topology.rollout.health_checks)
     has_chart = any((chart.chart or name) == "longhorn" for name, chart in topology.manifests.charts.items())

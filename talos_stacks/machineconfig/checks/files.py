@@ -92,7 +92,7 @@ def check_file_access(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_missing_files(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when no patch writes a file that a control plane component needs in order to start."""
+    """Reject a file that a control plane component needs in order to start, and that no patch writes."""
     node_files = _NodeFiles(final)
     for reference in _file_references(final):
         host_path = node_files.host_path(reference)

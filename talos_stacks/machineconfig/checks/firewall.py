@@ -1,7 +1,7 @@
 """Check that the ingress firewall does not block traffic that the cluster needs."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
@@ -78,7 +78,7 @@ def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_closed_node_ports(final: FinalConfig) -> Iterator[Finding]:
-    """Warn about a firewall that keeps the load balancers of the cloud controller manager from NodePorts."""
+    """Reject a firewall that keeps a cloud's load balancers from all NodePorts, and warn in less certain cases."""
     has_load_balancers = final.find("cluster", "externalCloudProvider", "enabled")
     is_backend = not final.node.is_controlplane or final.topology.allow_scheduling_on_control_planes
     if not (has_load_balancers and is_backend and final.topology.network.kube_proxy):
@@ -87,13 +87,20 @@ def check_closed_node_ports(final: FinalConfig) -> Iterator[Finding]:
     if firewall and closes_node_ports(firewall):
         message = f"the firewall blocks NodePorts in {NODE_PORTS}, which Services of type LoadBalancer need"
         hint = "add `workloads: { load-balancers: { tcp: [node-ports] } }` to firewall"
-        yield final.finding(message, hint, title=DEFAULT_ACTION_KIND, path=("ingress",))
+        finding = final.finding(message, hint, title=DEFAULT_ACTION_KIND, path=("ingress",))
+        # Other cloud controller managers create no load balancers, and a Service can ask for a NodePort that is open.
+        is_cloud = final.topology.platform.kind in ("openstack", "scaleway")
+        yield replace(finding, is_guess=not is_cloud or _closed_node_ports(firewall) != set(port_range(NODE_PORTS)))
 
 
 def closes_node_ports(firewall: RuleSet) -> bool:
     """Return whether the default action blocks any NodePort. Kubernetes assigns them at random."""
+    return firewall.blocks and bool(_closed_node_ports(firewall))
+
+
+def _closed_node_ports(firewall: RuleSet) -> set[int]:
     opened = (ports for rule in firewall.rules if rule.protocol == "tcp" for ports in rule.ports)
-    return firewall.blocks and bool(set(port_range(NODE_PORTS)).difference(*opened))
+    return set(port_range(NODE_PORTS)).difference(*opened)
 
 
 def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:

@@ -13,6 +13,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode
 
+READABLE_SECRET = "talos-access-secret"  # noqa: S105 - a check id
 _REQUIRED_KEYS = (("apiVersion",), ("kind",), ("metadata", "name"))
 
 
@@ -28,7 +29,7 @@ def check_inline_manifests(node_patches: NodePatches) -> Iterator[Finding]:
 
 
 def check_exposed_secrets(final: FinalConfig) -> Iterator[Finding]:
-    """Warn about a secret in an inline manifest if `talosAccess` is set, because `os:reader` can read manifests."""
+    """Reject a secret in an inline manifest if `talosAccess` is set, because `os:reader` can read manifests."""
     if not (final.topology.talos_access and final.node.is_controlplane):
         return
     node_patches = NodePatches(final.topology, final.node, [patch for patch in final.patches if not patch.is_withheld])

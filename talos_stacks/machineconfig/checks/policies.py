@@ -29,7 +29,7 @@ def check_audit_policy(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_anonymous_access(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when a KubeAuthenticationConfig omits anonymous, which then allows anonymous requests everywhere."""
+    """Reject a KubeAuthenticationConfig without anonymous, because it allows anonymous requests everywhere."""
     for document in final.configuration.of_kind(_AUTHENTICATION):
         if "anonymous" not in (document.values.get("configuration") or {}):
             message = "does not set anonymous, so the API server accepts anonymous requests on all paths"

@@ -13,14 +13,17 @@ _FROM_RELEASE_TABLES = ("argument-conflict", "etcd-image", "own-argument")
 
 
 def check_release_defects(final: FinalConfig) -> Iterator[Finding]:
-    """Warn about a Talos release that was withdrawn or has a published serious defect."""
+    """Reject a Talos release that was withdrawn or has a published serious defect."""
     talos, image = final.topology.talos_of(final.node), final.node.image
     path = ("images", image, "talos") if final.topology.image_of(final.node).talos else ("versions", "talos")
     for defect in defects_of(talos):
         if defect.trigger and not _is_set(final, *defect.trigger):
             continue
+        if defect.scheduler_only and not final.node.is_controlplane:
+            continue
         message = f"{defect.problem} (https://github.com/siderolabs/talos/issues/{defect.issue})"
-        yield Finding.at(path, talos, message, f"use the latest {talos.contract} release")
+        finding = Finding.at(path, talos, message, f"use the latest {talos.contract} release")
+        yield replace(finding, is_guess=defect.scheduler_only and not final.find("cluster", "scheduler", "config"))
 
 
 def as_warning_if_untested(final: FinalConfig, finding: Finding) -> Finding:

@@ -1,16 +1,18 @@
 """Check that only one CNI and one service proxy run in the cluster."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.ingress import is_cni_change_waived
 from talos_stacks.machineconfig.pod_network import FLANNEL, KUBE_PROXY, network_parts
 
 _MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
 
 
 def check_second_cni(final: FinalConfig) -> Iterator[Finding]:
-    """Warn about a chart or manifest that installs a second CNI, or a replacement for kube-proxy beside kube-proxy."""
+    """Reject a second CNI unless `cni-change` is waived, and warn about two service proxies."""
     if not final.node.is_controlplane:
         return
     cni, service_proxy = "", ""
@@ -19,8 +21,9 @@ def check_second_cni(final: FinalConfig) -> Iterator[Finding]:
         if part.cni not in ("", cni):
             message = f"installs {part.cni} beside {cni}, and pods of different CNIs may not reach each other"
             fix = "set `network.cni: none`" if cni == FLANNEL else "remove one of them"
-            yield final.finding(message, f"{fix} ({_MANUAL})", path=part.path)
+            finding = final.finding(message, f"{fix} ({_MANUAL})", path=part.path)
+            yield replace(finding, is_guess=is_cni_change_waived(final.topology))
         if part.service_proxy not in ("", service_proxy):
             message = f"runs {part.service_proxy} beside {service_proxy}, so both forward the traffic of Services"
             fix = "set `network.kubeProxy: false`" if service_proxy == KUBE_PROXY else "remove one of them"
-            yield final.finding(message, f"{fix} ({_MANUAL})", path=part.path)
+            yield replace(final.finding(message, f"{fix} ({_MANUAL})", path=part.path), is_guess=True)

@@ -15,6 +15,7 @@ from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, document_paths_of
 from talos_stacks.releases.talos_features import uses_documents
 
+IN_PLAINTEXT = "secret-in-clear"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
 
@@ -57,7 +58,7 @@ def check_kubernetes_secrets(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
-    """Warn when a patch has a plaintext value that looks like a secret, judging by its key, name or format."""
+    """Reject a plaintext value in a patch that looks like a secret, judging by its key, name or format."""
     for part in node_patches.parts:
         for entry in _plaintext_secrets(part.patch.text)[part.index]:
             path = format_config_path(part.document.qualified_name, entry.path)

@@ -42,9 +42,9 @@ _NARROWED = {
 Their waivers also accept that a stack key does not reach that field, and cause only a warning if they are unused."""
 _RELAXED = (
     *("address-of-pods", "address-twice", "firewall-locks-out", "node-mask", "static-pod-twice"),
-    *("control-plane-only", "document-twice", "vip", "vlan-mtu"),
+    *("control-plane-only", "document-twice", "vip", "vlan-mtu", "open-security-groups", "open-port-forwards"),
 )
-"""Other checks that earlier releases applied to working configs. An unused waiver causes only a warning."""
+"""Other checks that apply, or once applied, to working configs. An unused waiver causes only a warning."""
 _HARMLESS_CHECKS = (
     CONTRACT_FORMAT,
     "control-plane-only",

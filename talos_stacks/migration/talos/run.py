@@ -186,9 +186,14 @@ class _Import:
         waivers = self._cluster["waivers"] = []
         while True:
             try:
-                return self._make_plan(), waived
+                plan = self._make_plan()
+                # The running nodes have these, which `check` cannot know.
+                findings = tuple(replace(finding, is_fatal=False) for finding in plan.warned if finding.blocks_if_new)
+                if not findings:
+                    return plan, waived
             except PlanError as error:
-                findings, count = error.findings, len(waivers)
+                findings = error.findings
+            count = len(waivers)
             for finding in findings:
                 waivers += [new for new in waivers_for(finding, self._machines, self._known) if new not in waivers]
             is_stuck = len(waivers) == count

@@ -62,6 +62,13 @@ def digest_working_tree(stack: StackFile) -> str:
     return digest_inputs(stack.path.parent, stack.name, with_program=not _is_checkout(stack.path.parent))
 
 
+def base_revision(stack: StackFile, target: str) -> str:
+    """Return the revision that a rehearsal starts from, or "" if it has none."""
+    if target == NO_TARGET or (not target and revisions.missing_head_reason(stack.path.parent)):
+        return ""
+    return target or "HEAD"
+
+
 @contextlib.contextmanager
 def check_out(stack: StackFile, target: str, folder: Path) -> Iterator[Base | NoBase]:
     """Write the revision ``target``, or else HEAD, into ``folder`` for the duration of the block.

@@ -27,7 +27,7 @@ from talos_stacks.simulator.lab.health_checks import describe_unsimulated
 from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
 from talos_stacks.simulator.rehearsal import html_summary, report
-from talos_stacks.simulator.rehearsal.base import NO_TARGET, Base, NoBase, check_out, digest_working_tree
+from talos_stacks.simulator.rehearsal.base import NO_TARGET, Base, NoBase, base_revision, check_out, digest_working_tree
 from talos_stacks.simulator.rehearsal.crash import first_defect, simulator_failure
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.rehearsal.starting_point import RunningLab, StartingPoint, choose
@@ -59,7 +59,7 @@ def up(run: Run, stack: StackFile, log: Log, snapshot: str = "", *, target: str 
     lifecycle.check_platform(stack)
     html_summary.report_path(stack).unlink(missing_ok=True)  # an old report could be mistaken for this rehearsal's
     for layer in stack.deploy_order:
-        check(layer)
+        check(layer, "" if snapshot else base_revision(stack, target))
     with (
         hold(run.lock("up"), lambda: log(f"==> waiting for another rehearsal of {run.stack}")),
         check_out(stack, NO_TARGET if snapshot else target, run.base) as base,
@@ -248,13 +248,15 @@ def _command(run: Run, target: str) -> str:
     return f"talos-stacks rehearse --stack {run.stack}" + (f" --from-rev {quote(target)}" if target else "")
 
 
-def check(stack: StackFile) -> None:
+def check(stack: StackFile, revision: str = "") -> None:
     """Run ``talos-stacks check`` on a stack, and raise LabError if it reports findings.
 
     A subprocess keeps the simulator independent of the program. Secrets may be unset, since the lab generates them.
+    ``revision`` is the one that stands for the deployed cluster.
     """
     command = [sys.executable, "-P", "-m", "talos_stacks.cli", "check", "--without-secrets"]
     command += ["--project", str(stack.path.parent), "--stack", stack.name]
+    command += [f"--from-rev={revision}"] if revision else []
     outside_lab = {name: value for name, value in os.environ.items() if name != LAB_PREFIX}  # it checks the real files
     with terminal_clock.paused():
         result = subprocess.run(command, env=outside_lab, check=False)

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from talos_stacks.cli.deployed.update import UpdateResult, run_update
 from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.internal_variables import REHEARSAL_BASE
 from talos_stacks.pulumi_cli.console.hints import address_hints
 from talos_stacks.pulumi_cli.erasure.erasure_text import Descriptions
 from talos_stacks.pulumi_cli.launcher import Launch
@@ -37,8 +38,9 @@ def deploy(
     ``on_erasures`` gets what the preview of a running cluster lists.
     """
     warnings: tuple[str, ...] = ()
+    environment = {**run.environment(), **({REHEARSAL_BASE: "1"} if is_base else {})}
     for layer in stack.deploy_order:
-        launch = Launch(wrap_command(run, ("pulumi", "up", "--stack", layer.name)), run.environment())
+        launch = Launch(wrap_command(run, ("pulumi", "up", "--stack", layer.name)), environment)
         title = f"==> updating {layer.name}: {subject}"
         with killing_on_failure(run):
             plan = _preview_plan(run, stack, on_erasures) if layer is stack and not is_base else None

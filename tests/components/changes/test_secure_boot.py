@@ -38,7 +38,7 @@ def test_first_use_is_rejected_in_a_new_and_in_a_running_cluster(plan):
 
 def test_waiver_accepts_it_without_a_warning(plan):
     waived = plan(waivers=[{"check": CHECK, "reason": "the firmware has no keys"}])
-    assert rejected(waived) == [] and waived.warned == ()
+    assert rejected(waived) == [] and CHECK not in [warning.check for warning in waived.warned]
     waiver = {"check": CHECK, "node": "small-worker", "reason": "its hosts have our key"}
     assert rejected(plan(waivers=[waiver])) == ["small-controlplane"]
 

@@ -30,7 +30,9 @@ async def run_program(rollout, topology, state, credentials, take_steps):
         return "kubeconfig"
 
     update = StoredUpdate(state, topology)
-    await update.begin(SimpleNamespace(urn=pulumi.Output.from_input("urn")), rollout.registry.configs)
+    await update.begin(
+        SimpleNamespace(urn=pulumi.Output.from_input("urn")), rollout.registry.configs, SimpleNamespace(keys=())
+    )
     previous = SimpleNamespace(deployed=state, resources=())
     change = SimpleNamespace(plan=SimpleNamespace(topology=topology), previous=previous, dropped_machines=())
     obstacles = SimpleNamespace(to_deletion=AsyncMock(), rejections=Mock())

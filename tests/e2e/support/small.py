@@ -44,6 +44,12 @@ _PLATFORMS: dict[str, dict[str, Any]] = {
 """For each platform: its settings, the settings of each node, and the manifest folders that it needs."""
 
 
+LOAD_BALANCERS = {"workloads": {"load-balancers": {"tcp": ["node-ports"]}}}
+"""What a firewall needs beside Scaleway's cloud controller manager."""
+OPEN_FORWARDS = {"waivers": [{"check": "open-port-forwards", "reason": "nobody can reach a lab"}]}
+"""Accepts port forwards without a firewall."""
+
+
 def small_cluster(kind: str) -> Any:
     """Return the topology of the minimal cluster on a platform."""
     assert kind in _PLATFORMS, f"the parity tests do not cover {kind}; add it to tests/e2e/support/small.py"
@@ -51,4 +57,6 @@ def small_cluster(kind: str) -> Any:
     cluster["platform"] = {"kind": kind, **settings["platform"]}
     cluster["nodes"] = [{**node, **settings["node"]} for node in cluster["nodes"]]
     cluster["manifests"] = {"folders": ["runtime-classes", *settings.get("folders", ())]}
+    if kind == "openstack":
+        cluster["waivers"] = [{"check": "open-security-groups", "reason": "nobody can reach a lab"}]
     return cluster

@@ -18,6 +18,7 @@ config:
       loadBalancer: true
       routesPods: true
       floatingAddress: 203.0.113.10
+    waivers: [{check: open-security-groups, reason: a test}]
     nodes:
     - {name: cp-01, role: controlplane, address: 10.20.0.11, flavor: m1.large}
     - name: worker-01

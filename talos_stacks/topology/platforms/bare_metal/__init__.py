@@ -19,7 +19,6 @@ PLATFORM = PlatformKind(
         Rule(rules.check_duplicate_disks),
         Rule(rules.check_ambiguous_disks, reads=(("versions", "contract"),)),
         Rule(rules.check_ambiguous_install_disks, warning=True),
-        Rule(rules.check_shared_wwids, warning=True),
         Rule(rules.check_volume_disks, reads=_VOLUME_KEYS),
         Rule(rules.check_volumes_reach_nodes, warning=True, reads=_VOLUME_KEYS),
         Rule(rules.check_shared_bmcs, reads=(("nodes", "*", "bmc"),)),

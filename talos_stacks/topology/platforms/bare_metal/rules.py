@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
+from talos_stacks.findings import NOTHING, Finding, did_you_mean, join_names
 from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.topology.disk import Disk, is_same_disk
 from talos_stacks.topology.node import Node
@@ -82,20 +82,6 @@ def check_ambiguous_install_disks(topology: Topology) -> Iterator[Finding]:
         message = f"is ambiguous on {names}, so installing Talos again may erase another disk"
         hint = "before you reset a node, use the serial, wwid or busPath from `talosctl get disks`"
         yield Finding.at(("nodes", topology.nodes.index(nodes[0]), "installDisk"), NOTHING, message, hint)
-
-
-def check_shared_wwids(topology: Topology) -> Iterator[Finding]:
-    """Warn when two nodes have a disk with the same WWID, because they would overwrite each other's data."""
-    owners: dict[str, str] = {}
-    for index, node in enumerate(topology.nodes):
-        if isinstance(node, BareMetalNode):
-            named: dict[Path, Disk] = {("disks", name): disk for name, disk in node.disks.items()}
-            disks = named if node.install_disk in named.values() else {("installDisk",): node.install_disk, **named}
-            for disk_path, disk in disks.items():
-                if disk.wwid and owners.setdefault(disk.wwid, node.name) != node.name:
-                    message = f"is also the WWID of a disk on {owners[disk.wwid]}"
-                    hint = f"use the WWID that talosctl get disks shows for {node.name}"
-                    yield Finding.at(("nodes", index, *disk_path), disk.wwid, message, hint)
 
 
 def check_volume_disks(topology: Topology) -> Iterator[Finding]:

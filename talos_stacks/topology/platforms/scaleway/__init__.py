@@ -27,7 +27,6 @@ PLATFORM = PlatformKind(
         Rule(rules.check_gateway_zone, reads=(_PLATFORM,)),
         Rule(rules.check_network_source, reads=(_PLATFORM,)),
         Rule(rules.check_gateway_id, reads=(_PLATFORM,)),
-        Rule(rules.check_unfiltered_forwards, warning=True, reads=(_PLATFORM, ("firewall", "*"))),
         Rule(rules.check_public_sources, warning=True, reads=(_PLATFORM, ("firewall", "*"))),
         Rule(rules.check_kubernetes_forward, warning=True, reads=(_PLATFORM, (*_PLATFORM, "*"))),
         Rule(rules.check_metadata_image, warning=True, reads=(_PLATFORM, ("images", "*"))),

@@ -148,18 +148,6 @@ def check_gateway_id(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("platform", "gateway", "id"), NOTHING, message, hint)
 
 
-def check_unfiltered_forwards(topology: Topology) -> Iterator[Finding]:
-    """Warn about port forwards without a firewall, which alone limits who configures a node in maintenance mode. The
-    first update of a new stack rejects them."""
-    if _settings(topology).port_forward_mode and topology.firewall is None:
-        message = (
-            "is missing, so anyone on the Internet can configure a new or reset node through the port forwards, and a"
-            " new stack cannot be created"
-        )
-        hint = "set it and firewall.kubernetesApi to the public addresses that you connect from, as ADDRESS/32"
-        yield Finding.at(("firewall", "talosApi"), NOTHING, message, hint)
-
-
 def check_public_sources(topology: Topology) -> Iterator[Finding]:
     """Warn if the firewall admits only private addresses, which no client of a port forward has."""
     if not (_settings(topology).port_forward_mode and topology.firewall):

@@ -34,6 +34,59 @@ nameservers:
   - address: 1.1.1.1
   - address: 8.8.8.8
 ---
+# patches/all/29-firewall.yaml.j2
+apiVersion: v1alpha1
+kind: NetworkDefaultActionConfig
+ingress: block
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: talos-api
+portSelector: { ports: [50000], protocol: tcp }
+ingress:
+  - subnet: 10.20.0.0/24
+  - subnet: 10.20.100.0/24
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: kubelet
+portSelector: { ports: [10250], protocol: tcp }
+ingress:
+  - subnet: 10.20.0.0/24
+  - subnet: 10.244.0.0/16
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: pod-network-vxlan
+portSelector: { ports: [4789], protocol: udp }
+ingress:
+  - subnet: 10.20.0.0/24
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: trustd
+portSelector: { ports: [50001], protocol: tcp }
+ingress:
+  - subnet: 10.20.0.0/24
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: etcd
+portSelector: { ports: ["2379-2380"], protocol: tcp }
+ingress:
+  - subnet: 10.20.0.11/32
+  - subnet: 10.20.0.12/32
+  - subnet: 10.20.0.13/32
+---
+apiVersion: v1alpha1
+kind: NetworkRuleConfig
+name: kubernetes-api
+portSelector: { ports: [6443], protocol: tcp }
+ingress:
+  - subnet: 10.20.0.0/24
+  - subnet: 10.244.0.0/16
+  - subnet: 10.20.100.0/24
+---
 # patches/all/30-cluster-network.yaml.j2
 apiVersion: v1alpha1
 kind: KubeNetworkConfig
