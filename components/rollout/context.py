@@ -9,6 +9,7 @@ import pulumi
 from talos_stacks import progress
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -43,6 +44,7 @@ class RolloutContext:
     growing: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
     """The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk."""
     security_groups: ReadSecurityGroups | None = None
+    recorded: RecordedMachines | None = None
 
 
 class RolloutPart:

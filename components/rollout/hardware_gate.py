@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pulumi
@@ -13,6 +14,7 @@ from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.health.polling import label, poll_until
 from talos_stacks.health.try_mode import settled_configs
+from talos_stacks.project.inventory import InventoryError
 from talos_stacks.topology import Node
 from talos_stacks.utilities.once import Once
 
@@ -32,12 +34,14 @@ class HardwareGate(RolloutPart):
 
     A machine that cannot be checked that early is checked right before its own config: one that still runs kubeadm or
     has yet to be reset, a VM whose devices change in this update, and a node that first gets another image. A new
-    VM is checked only if it has a TPM key, which needs Secure Boot.
+    VM is checked only if it has a TPM key, which needs Secure Boot. A machine in maintenance mode must be the one that
+    `discover` has recorded, before it gets even the dry run of a config.
     """
 
     def __init__(self, context: RolloutContext) -> None:
         super().__init__(context)
         self._trust = NodeTrust(self._topology, self._state)
+        self._recorded = context.recorded
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self._checked: set[tuple[str, bool]] = set()
         self._reinstalled: set[str] = set()
@@ -55,9 +59,11 @@ class HardwareGate(RolloutPart):
         self._reject(node, await find_errors())
 
     async def check(self, node: Node, *, is_new: bool) -> None:
-        """Check a node that `check_all` could not check. Raises RunError."""
+        """Check a node that `check_all` could not check, and identify a new one again. Raises RunError."""
         if (node.name, is_new) not in self._checked:
             self._reject(node, await self._check(node, is_new=is_new, wait=True))
+        elif is_new:  # Its address may have passed to another machine while the nodes before it joined.
+            self._reject(node, await self._identify_again(node))
 
     async def fits(self, node: Node) -> bool:
         """Return whether a running node passes the check now. If not, `check` repeats it later."""
@@ -132,6 +138,20 @@ class HardwareGate(RolloutPart):
         self._checked.add((node.name, is_new))
         return _report(node, fit)
 
+    async def _identify_again(self, node: Node) -> str:
+        try:
+            async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+                await poll_until(node, partial(self._identify, client_pool, node), self._wait_options)
+        except NotReady as error:
+            return str(error)
+        return ""
+
+    async def _identify(self, client_pool: ClientPool, node: Node) -> Unmet | None:
+        try:
+            return await self._recorded.unmet(client_pool, node) if self._recorded else None
+        except InventoryError as error:
+            raise pulumi.RunError(f"{node.name} got no config, because {error}") from None
+
     async def _read(self, client_pool: ClientPool, node: Node, config: str, applied: str) -> "Fit | Unmet | None":
         """Return None for a new node that is already configured, and for a running one that was reset."""
         from talos_stacks.lifecycle.inspection.fit import check_fit
@@ -143,6 +163,8 @@ class HardwareGate(RolloutPart):
         is_already_configured = not applied and not is_in_maintenance
         if was_reset or is_already_configured:
             return None
+        if is_in_maintenance and (unmet := await self._identify(client_pool, node)):
+            return unmet
         client = await (client_pool.client(node) if applied else client_pool.anonymous(node))
         # Maintenance mode cannot be verified, so a dry run needs the same trust as an apply.
         dry_run = bool(applied) or await self._trust.allows_unverified(node, await self._credentials())

@@ -17,6 +17,7 @@ import pulumi
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.deadline import Deadline
 from talos_stacks.lifecycle.rollout.health import HealthProbe
@@ -91,6 +92,7 @@ class Rollout:
         growing: Mapping[str, Mapping[str, int]] | None = None,
         security_groups: ReadSecurityGroups | None = None,
         deadline: Deadline | None = None,
+        recorded: RecordedMachines | None = None,
     ) -> None:
         """Set up the rollout of one update.
 
@@ -107,6 +109,7 @@ class Rollout:
             growing: The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk.
             security_groups: Reads the groups in ``platform.securityGroups``.
             deadline: The time after which no further node begins.
+            recorded: The machines that `discover` has recorded for the nodes.
         """
         self._state = state = state or DeployedState()
         self._credentials_output = credentials
@@ -141,6 +144,7 @@ class Rollout:
             frozenset(node.name for node in topology.held),
             growing,
             security_groups,
+            recorded=recorded,
         )
         self.workload = WorkloadGate(context, self.probe)
         self._gates = Gates(context, self.probe)

@@ -9,7 +9,8 @@ import uuid
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.cli.project.inventory import DISK_FIELDS, Record
+from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint
+from talos_stacks.project.inventory import DISK_FIELDS, Record
 from talos_stacks.topology.node_ranges import mapping
 
 _PORT_FIELDS = {
@@ -46,10 +47,10 @@ def hardware_for_node(
     }
 
 
-def with_discovered(description: Mapping[str, Any], record: Record) -> dict[str, Any]:
-    """Return a hardware description with the devices of a discovered machine. Its disks start empty.
+def with_discovered(description: Mapping[str, Any], record: Record, identity: Fingerprint) -> dict[str, Any]:
+    """Return a hardware description with the identity and the devices of a discovered machine. Its disks start empty.
 
-    A container reports no devices, so its description stays.
+    A container reports no devices, so those of its description stay.
     """
     same = [key for key in DISK_FIELDS if key not in ("device", "busPath")]
     disks = [
@@ -63,7 +64,6 @@ def with_discovered(description: Mapping[str, Any], record: Record) -> dict[str,
     ]
     known = {
         "disks": disks,
-        "ports": ports,  # the first one gets the address
         "architecture": record.get("architecture"),
         "memory": (record.get("memory") or 0) >> 20,
         "model": record.get("model"),
@@ -71,7 +71,13 @@ def with_discovered(description: Mapping[str, Any], record: Record) -> dict[str,
         "uefi": record.get("firmware") == "uefi",
     }
     values = {key: value for key, value in known.items() if value}
-    return {**description, **values, "listed_disks": None, "assumes": []} if disks and ports else dict(description)
+    identified = {
+        **description,
+        "uuid": str(uuid.UUID(identity.uuid or description["uuid"])),
+        "serial": identity.serial,
+        "ports": ports or description["ports"],  # the first one gets the address
+    }
+    return {**identified, **values, "listed_disks": None, "assumes": []} if disks and ports else identified
 
 
 def with_disks_of(node: Mapping[str, Any], other: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -13,9 +13,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.project.inventory import Record, read_inventory
-from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.lifecycle.inspection.recorded_machines import fingerprints
+from talos_stacks.project.inventory import InventoryError, Record, read_records
 from talos_stacks.simulator import bare_metal
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
@@ -235,8 +234,8 @@ class StackFile:
     def hardware(self, upcoming: "StackFile | None" = None) -> list[dict[str, Any]]:
         """Return the bare-metal machines, which exist before any update. Other platforms create their own.
 
-        The machines also have the data disks that ``upcoming``, a later version of the stack, adds to them. Its
-        inventory is the newer one. Raises StackError if an inventory is invalid.
+        The machines also have the data disks that ``upcoming``, a later version of the stack, adds to them.
+        Raises StackError if the inventory is invalid.
         """
         if self.platform != "bare-metal":
             return []
@@ -253,17 +252,19 @@ class StackFile:
             | ({"secure_boot": True} if self._image(node).get("secureBoot") else {})
             for node in nodes
         )
-        known = {**self._inventory(), **(upcoming._inventory() if upcoming else {})}
+        known = self._inventory()
+        identities = fingerprints(known)
         return [
-            bare_metal.with_discovered(machine, known[address]) if address in known else machine
+            bare_metal.with_discovered(machine, known[name], identities[name]) if name in known else machine
             for machine in described
-            for address in [str(parse_address(machine["address"]))]
+            for name in [machine["name"]]
         ]
 
     def _inventory(self) -> dict[str, Record]:
+        names = {str(parse_address(node["address"])): str(node["name"]) for node in self.nodes}
         try:
-            return read_inventory(StackRef(self.name, self.path))
-        except CliError as error:
+            return read_records(self.path.parent, self.name, names)
+        except InventoryError as error:
             raise StackError(str(error)) from None
 
     def _architecture(self, node: Mapping[str, Any]) -> str:

@@ -7,10 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.project.inventory import read_inventory
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.project.inventory import InventoryError, read_records
 from talos_stacks.topology.node_ranges import expand_nodes
 from talos_stacks.utilities import limits
 from tests.checkout import ROOT
@@ -64,8 +62,8 @@ def test_check_names_the_file_and_the_limit(checkout: Path, run: Run, name, cont
 )
 def test_hardware_file_has_limits(tmp_path: Path, content, expected):
     write(tmp_path / "hardware/lab.json", content)
-    with pytest.raises(CliError, match=f"hardware/lab.json is invalid: .*{expected}.*discover --write"):
-        read_inventory(StackRef("lab", tmp_path / "Pulumi.lab.yaml"))
+    with pytest.raises(InventoryError, match=f"hardware/lab.json is invalid: .*{expected}.*discover --write"):
+        read_records(tmp_path, "lab", {})
 
 
 def test_source_of_an_import_has_a_limit(checkout: Path, run: Run):

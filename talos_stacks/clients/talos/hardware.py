@@ -104,6 +104,11 @@ def is_physical(link: Link) -> bool:
     return link.type == _ETHERNET and not link.kind
 
 
+def mac_address(link: Link) -> str:
+    """Return a link's own MAC address. A member of a bond uses that of the bond instead."""
+    return (link.permanent_addr or link.hardware_addr).hex(":")
+
+
 def is_drive(disk: Disk) -> bool:
     """Return whether a block device is more than one of the read-only images that Talos runs from."""
     return not disk.readonly or bool(disk.transport)

@@ -57,6 +57,7 @@ class Hardware:
     secure_boot: bool = False
     tpm: bool = False
     model: str = "Simulated machine"
+    serial: str = ""
 
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> "Hardware":

@@ -12,6 +12,7 @@ from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.machineconfig.built_in import changed_since
 from talos_stacks.project import PACKAGE
 from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.project.inventory import file_name
 from talos_stacks.project.lock import read_lock
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab.inputs import digest_inputs
@@ -98,6 +99,7 @@ def _find(stack: StackFile, target: str, folder: Path) -> Base | NoBase:
         copy = revisions.check_out(project, commit, folder)
         _redirect_external_links(project, copy, folder)
         _add_ignored_files(project, copy, folder, settings_files(stack.name, project))
+        _use_current_inventory(project, copy, stack.name)
     except CliError as error:
         raise LabError(f"{error}. To create a new cluster from the working tree, use --from-rev {NO_TARGET}") from None
     if _is_checkout(project):
@@ -126,6 +128,17 @@ def _add_ignored_files(project: Path, copy: Path, folder: Path, settings: tuple[
             shutil.copytree(source, target)
         else:
             shutil.copy(source, target)
+
+
+def _use_current_inventory(project: Path, copy: Path, stack: str) -> None:
+    """Give the revision the working tree's inventory, because both are deployed on the same simulated machines."""
+    current, folder = project / file_name(stack), (copy / file_name(stack)).parent
+    if not current.exists():
+        return
+    if folder.is_symlink() or folder.is_file():
+        folder.unlink()
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.symlink_to(current.parent.resolve())
 
 
 def _is_free(path: Path, folder: Path) -> bool:

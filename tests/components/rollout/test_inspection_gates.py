@@ -1,5 +1,6 @@
 """The hardware check, the wait for an installation and the check of effects, against simulated machines."""
 
+import asyncio
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
@@ -11,11 +12,16 @@ from talos_stacks.components.rollout.hardware_gate import HardwareGate
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.registry import NodeRegistry
 
-from talos_stacks.clients.talos import NotReady
+from talos_stacks.cli.main import main
+from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.health import installation
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.inspection import recorded_machines
+from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from tests.advice.following import own_command
+from tests.cli.discover.support import HEAD, write_project
 from tests.components.rollout.support import lab_topology
 from tests.documents import document
 from tests.simulator.machine.devices import configure, install, volume, volume_status
@@ -37,7 +43,7 @@ MISSING_LINK = joined(
 class Update:
     """The gates of one update. ``desired`` and ``applied`` have the patches of each node."""
 
-    def __init__(self, lab, desired, applied=None, timeout=60, replaced=(), **stack):
+    def __init__(self, lab, desired, applied=None, timeout=60, replaced=(), project=None, **stack):
         nodes = [
             {"name": name, "role": "controlplane", "address": f"{lab.network}.{octet}", "installDisk": {"serial": "S"}}
             for name, octet in OCTETS.items()
@@ -57,7 +63,8 @@ class Update:
         )
         registry = NodeRegistry(configs={name: pulumi.Output.from_input(it) for name, it in self.configs.items()})
         access = AsyncMock(return_value=lab.credentials()), WaitOptions(timeout=timeout)
-        context = RolloutContext(topology, topology.nodes, *access, state, registry)
+        recorded = RecordedMachines(project, "office", topology) if project else None
+        context = RolloutContext(topology, topology.nodes, *access, state, registry, recorded=recorded)
         self.hardware = HardwareGate(context)
         self.effects = EffectGate(context)
         self.probe = HealthProbe(topology, (), *access)
@@ -68,6 +75,7 @@ def short_grace_periods(monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.rollout.effects.RETRY_SECONDS", 0)
     monkeypatch.setattr(installation, "LEAVES_MAINTENANCE", 0)
     monkeypatch.setattr(installation, "DISK_DISCOVERY", 0)
+    monkeypatch.setattr(recorded_machines, "SETTLE_SECONDS", 0)
 
 
 async def boot(lab, names="abc", **hardware):
@@ -112,6 +120,76 @@ async def test_fault_of_one_new_machine_stops_the_installation_of_another(lab, h
     with pytest.raises(pulumi.RunError, match="volume u-local"):
         await before_join(SimpleNamespace(name="a", new_inputs={"machineConfigurationInput": update.configs["a"]}))
     assert lab.events("configuration") == []
+
+
+async def discover(lab, folder):
+    """Record the machines of the nodes a, b and c."""
+    entry = "      - {{ name: {}, role: controlplane, address: NET.{}, installDisk: {{ serial: SYS }} }}\n"
+    head = HEAD.replace("gateway:", "vip: NET.100, gateway:")
+    write_project(folder, f"{head}    nodes:\n" + "".join(entry.format(*it) for it in OCTETS.items()), lab.network)
+    assert await asyncio.to_thread(main, ["discover", "--write", "--project", str(folder)]) == 0
+
+
+async def swap(lab, machine):
+    """Give the address of node c to another machine."""
+    await machine.power_off()
+    lab.simulation.machines.pop(machine.hardware.uuid)
+    await lab.in_maintenance("other", OCTETS["c"], **HARDWARE, serial="OTHER", mac="02:00:00:00:00:99")
+
+
+def got_config(lab):
+    return {call["machine"] for call in lab.events("call") if call["method"] == "ApplyConfiguration"}
+
+
+async def test_other_machine_gets_not_even_a_dry_run_until_it_is_recorded(lab, tmp_path):
+    *_, recorded = await boot(lab, serial="FIRST")
+    await discover(lab, tmp_path)
+    await swap(lab, recorded)
+    for _ in range(2):
+        update = Update(lab, {}, project=tmp_path)
+        with pytest.raises(pulumi.RunError, match=r"c \(.*hardware/office.json.*no port has the MAC") as raised:
+            await update.hardware.check_all(update.a, is_new=True)
+    assert got_config(lab) == {"a", "b"}
+    command = [*own_command(str(raised.value), "discover"), "--project", str(tmp_path)]
+    assert await asyncio.to_thread(main, command) == 0
+    update = Update(lab, {}, project=tmp_path)
+    await update.hardware.check_all(update.a, is_new=True)
+    await update.hardware.check(update.c, is_new=True)
+
+
+async def test_machine_is_identified_again_right_before_its_config(lab, tmp_path):
+    *_, recorded = await boot(lab)
+    await discover(lab, tmp_path)
+    update = Update(lab, {}, project=tmp_path)
+    await update.hardware.check_all(update.a, is_new=True)
+    await swap(lab, recorded)
+    with pytest.raises(pulumi.RunError, match="another machine"):
+        await update.hardware.check(update.c, is_new=True)
+
+
+async def test_reinstalled_node_must_be_its_machine_and_a_failed_query_proves_nothing(lab, tmp_path, monkeypatch):
+    *_, recorded = await boot(lab)
+    await discover(lab, tmp_path)
+    await swap(lab, recorded)
+    update = Update(lab, {}, {"a": [], "b": [], "c": []}, timeout=2, replaced="abc", project=tmp_path)
+    with pytest.raises(pulumi.RunError, match="another machine"):
+        await update.hardware.check(update.c, is_new=True)
+    failure = TalosError("b", Code.UNIMPLEMENTED, "no such resource")
+    monkeypatch.setattr(recorded_machines, "read_identity", AsyncMock(side_effect=failure))
+    with pytest.raises(pulumi.RunError, match="no such resource"):
+        await update.hardware.check(update.b, is_new=True)
+    assert got_config(lab) == set()
+
+
+async def test_invalid_inventory_stops_a_first_config_but_no_change_of_a_running_node(lab, tmp_path):
+    await run(lab, "a")
+    await boot(lab, "b")
+    (tmp_path / "hardware").mkdir()
+    (tmp_path / "hardware/office.json").write_text("{")
+    update = Update(lab, {"a": [VOLUME]}, {"a": []}, project=tmp_path)
+    await update.hardware.check(update.a, is_new=False)
+    with pytest.raises(pulumi.RunError, match=r"b got no config, because hardware/office.json is invalid"):
+        await update.hardware.check(update.b, is_new=True)
 
 
 async def test_dry_run_finds_a_boot_medium_that_is_too_old(lab):

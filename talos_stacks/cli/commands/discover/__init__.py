@@ -3,7 +3,7 @@
 import argparse
 import json
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -11,6 +11,12 @@ from talos_stacks.cli.commands.discover.disks import ask_for_disk
 from talos_stacks.cli.commands.discover.display import format_machines, plain
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.cli.commands.discover.nodes import complete, nodes_by_address
+from talos_stacks.cli.commands.discover.records import (
+    names_by_address,
+    read_known,
+    records_by_node,
+    without_other_machines,
+)
 from talos_stacks.cli.commands.discover.scan import Scan, scan
 from talos_stacks.cli.commands.discover.targets import parse_targets
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
@@ -28,10 +34,11 @@ from talos_stacks.cli.options import (
     selected_stack_ref,
 )
 from talos_stacks.cli.output.terminal import print_markup, print_progress, print_result, print_verbatim, warn
-from talos_stacks.cli.project import inventory
+from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import join_names
+from talos_stacks.project.inventory import file_name
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.role import ROLES
@@ -44,7 +51,8 @@ maintenance mode need no credentials. The stack's own nodes are read with the st
 
 --write adds the new machines to the stack file, and fills in the install disk, the volumes' disks and the interface
 where a node lacks them. It keeps your values and comments. If several disks are possible, it asks; without a terminal,
-it leaves the value empty for `check` to reject. It saves the hardware in hardware/STACK.json for rehearsals.
+it leaves the value empty for `check` to reject. It records the machines in hardware/STACK.json. Rehearsals simulate
+them, and a recorded node gets its first config only on that machine. To record another one, name its address.
 
 --boot first powers on the servers of the nodes that have a `bmc` but no `installDisk`, from the Talos ISO. It writes to
 no disk, and leaves a server alone that is already powered on."""
@@ -77,6 +85,7 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Read and show the machines, and write them with --write."""
     targets = parse_targets(options.targets)
+    named = [address for address, is_named in targets.items() if is_named]
     stack = _stack(options)
     nodes = nodes_by_address(stack.config.get("cluster")) if stack else {}
     if stack and options.write:
@@ -101,7 +110,7 @@ def run(options: argparse.Namespace) -> int:
     if not found.machines:
         hint = with_local_network_hint("boot the machines from a Talos ISO, and check their addresses")
         raise CliError(f"no machine was read; {hint}")
-    is_complete = _write(stack, found.machines, options.role or "worker") if stack and options.write else True
+    is_complete = _write(stack, found.machines, options.role or "worker", named) if stack and options.write else True
     return 0 if is_complete and not any(targets[item.address] or item.address in nodes for item in found.unread) else 2
 
 
@@ -141,24 +150,25 @@ def _report(found: Scan, nodes: Mapping[str, Mapping[str, Any]]) -> dict[str, An
     }
 
 
-def _write(stack: StackFile, machines: Sequence[DiscoveredMachine], role: str) -> bool:
+def _write(stack: StackFile, machines: Sequence[DiscoveredMachine], role: str, named: Collection[str]) -> bool:
     """Update the stack file and the inventory. Return whether nothing is left to correct."""
-    known = inventory.read_inventory(stack)
+    known = read_known(stack)
+    machines, unexpected = without_other_machines(stack, machines, known, named)
+    by_address = {it: known[name] for it, name in names_by_address(stack.cluster).items() if name in known}
     roles = {machine.address: role for machine in machines}
     result = complete(
-        stack.cluster, machines, roles, ask_for_disk, inventory=known, patched_roles=patched_roles(stack.patches)
+        stack.cluster, machines, roles, ask_for_disk, inventory=by_address, patched_roles=patched_roles(stack.patches)
     )
     is_changed = write_cluster(stack, result.cluster)
-    known |= {machine.address: machine.record() for machine in machines}
-    inventory.write_inventory(stack, (known[it] for it in nodes_by_address(result.cluster) if it in known))
+    write_inventory(stack, known | records_by_node(result.cluster, machines))
     if labs.is_inside_lab(stack):
         warn("these machines are simulated; do not deploy these values to real ones")
-    for line in (*result.warnings, *result.problems):
+    for line in (*result.warnings, *result.problems, *unexpected):
         warn(line)
     added = f", and added {join_names(result.added)}" if result.added else ""
     print_progress(f"updated {stack.path.name}{added}" if is_changed else f"{stack.path.name} is unchanged")
-    print_progress(f"saved the hardware in {inventory.file_name(stack.name)}")
-    return not result.problems and _is_valid(stack)
+    print_progress(f"saved the hardware in {file_name(stack.name)}")
+    return not (result.problems or unexpected) and _is_valid(stack)
 
 
 def _is_valid(stack: StackFile) -> bool:

@@ -6,9 +6,9 @@ from dataclasses import asdict, dataclass
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-from talos_stacks.cli.project.inventory import Record
-from talos_stacks.clients.talos.hardware import Disk, Hardware, Link, is_drive, is_physical
+from talos_stacks.clients.talos.hardware import Disk, Hardware, Link, is_drive, is_physical, mac_address
 from talos_stacks.clients.talos.system import System
+from talos_stacks.project.inventory import Record
 
 NOT_LOCAL = ("", "dm", "iscsi")
 """The transports of RAID and device-mapper devices, and of the volumes of pods."""
@@ -98,7 +98,7 @@ class DiscoveredMachine:
         return {
             "name": name,
             "kind": link.kind,
-            "mac": (link.permanent_addr or link.hardware_addr).hex(":"),
+            "mac": mac_address(link),
             "busPath": link.bus_path,
             "driver": link.driver,
             "pciId": link.pciid,

@@ -11,8 +11,8 @@ from typing import Any
 from talos_stacks.cli.commands.discover.display import plain
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, signature
 from talos_stacks.cli.commands.discover.settings import Ask, Member, fill_in
-from talos_stacks.cli.project.inventory import Record
 from talos_stacks.findings import Path, join_names
+from talos_stacks.project.inventory import Record
 from talos_stacks.topology.node_ranges import expand_nodes, mapping
 
 _KEYS = ("installDisk", "disks", "interface", "link", "customLinks")

@@ -22,6 +22,7 @@ from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import all_of, label
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
@@ -32,6 +33,7 @@ from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
 from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.project.inventory import InventoryError
 from talos_stacks.topology import Node, Topology
 
 _ABOUT = """Erase /var on the control plane nodes, including their local volumes, and replace all etcd data with a
@@ -202,6 +204,7 @@ async def _clear_control_planes(
     """Confirm, save the current data, and leave every control plane waiting for the bootstrap."""
     credentials, wait_options = context.credentials, context.wait_options
     configs = _first_configs(context, confirmed)
+    await _require_recorded_machines(context, confirmed)
     if _has_leader(confirmed):
         lock = CommandLock(context)
     else:  # No update makes progress, and the lock of a failed one must not delay the repair.
@@ -220,6 +223,17 @@ async def _clear_control_planes(
         for node in observations
         if node.state is EtcdDataState.UNCONFIGURED
     )
+
+
+async def _require_recorded_machines(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> None:
+    """Raise NotReady if a control plane in maintenance mode is not the machine that `discover` has recorded."""
+    recorded = RecordedMachines(context.stack.folder, context.stack.name, context.topology)
+    blank = [node.machine for node in observations if node.state is EtcdDataState.UNCONFIGURED]
+    try:
+        async with context.wait_options.client_pool(context.credentials) as client_pool:
+            await all_of(recorded.require(client_pool, machine, context.wait_options) for machine in blank)
+    except InventoryError as error:
+        raise CliError(f"nothing was erased: {error}") from None
 
 
 async def _read_kept_mounts(context: ClusterContext, machines: Sequence[Addressable]) -> dict[str, list[str]]:

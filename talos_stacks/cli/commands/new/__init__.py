@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.cli.commands.discover.nodes import Completion, nodes_by_address
+from talos_stacks.cli.commands.discover.records import records_by_node
 from talos_stacks.cli.commands.discover.write import without_blanks
 from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys, value_error
 from talos_stacks.cli.commands.new.discovery import Discovery
@@ -97,8 +98,8 @@ def run(options: argparse.Namespace) -> int:
     if not exists:
         write_project(folder)
     write_stack_files(name, {f"Pulumi.{name}.yaml": stack_file(result.cluster)}, folder, force=options.force)
-    if machines := [discovery.machines[it] for it in nodes_by_address(result.cluster) if it in discovery.machines]:
-        write_inventory(StackRef(name, folder / f"Pulumi.{name}.yaml"), (machine.record() for machine in machines))
+    if records := records_by_node(result.cluster, discovery.machines.values()):
+        write_inventory(StackRef(name, folder / f"Pulumi.{name}.yaml"), records)
     link_environment(folder)
     for warning in (*plan.warnings, *result.warnings, *result.problems):
         warn(warning)

@@ -10,7 +10,8 @@ _CORES = 2
 
 
 def _information(session: ResourceContext) -> Iterator[Item]:
-    spec = specs.SystemInformationSpec(product_name=session.hardware.model, uuid=session.hardware.uuid)
+    hardware = session.hardware
+    spec = specs.SystemInformationSpec(product_name=hardware.model, uuid=hardware.uuid, serial_number=hardware.serial)
     yield Item.of("systeminformation", spec)
 
 
