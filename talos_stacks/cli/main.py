@@ -158,12 +158,14 @@ def _run(options: argparse.Namespace, words: Sequence[str]) -> int:
 
 
 def _select_stack(options: argparse.Namespace, selection: ExitStack) -> None:
-    """Check the project, and select the organization and the stack of the options until ``selection`` closes."""
+    """Check the project, and select it, the organization and the stack of the options until ``selection`` closes."""
     # These modules take longer to import than all that the list of commands or a usage error needs.
     from talos_stacks.cli.options import selected_organization, stack_for_hints
     from talos_stacks.cli.project_release import prepare_project
+    from talos_stacks.pulumi_cli.tools.checksums import use_project
 
     selection.enter_context(use_organization(selected_organization(options)))
+    selection.enter_context(use_project(getattr(options, "project", None)))
     selection.enter_context(hints_for(stack_for_hints(options)))
     prepare_project(options)
 

@@ -29,6 +29,7 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_laun
 from talos_stacks.pulumi_cli.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.pulumi_cli.start_guards import is_preview, logflow_error, uses_deployed_providers
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
+from talos_stacks.pulumi_cli.tools.checksums import use_project
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
@@ -54,7 +55,8 @@ def main(
         write_message(reason, sys.stderr)
         return 1
     try:
-        executable = ensure_tool(PULUMI, lambda line: write_message(line, sys.stderr))
+        with use_project(project_folder(working_folder(arguments))):
+            executable = ensure_tool(PULUMI, lambda line: write_message(line, sys.stderr))
     except ToolError as error:
         write_message(str(error), sys.stderr)
         return 1

@@ -9,6 +9,7 @@ from talos_stacks.cli.commands import lab, rehearse
 from talos_stacks.project import find_project, is_project, no_project_message
 from talos_stacks.project.release import installed_release
 from talos_stacks.pulumi_cli.console.wrapping import write_message
+from talos_stacks.pulumi_cli.tools.checksums import use_project
 from talos_stacks.simulator import settings
 from talos_stacks.simulator.commands import HANDLERS, USER_ERRORS
 from talos_stacks.simulator.errors import LabError
@@ -28,7 +29,8 @@ def main(arguments: list[str] | None = None) -> int:
         if is_outside and options.project == find_project() and settings.HOME not in os.environ:
             raise LabError(no_project_message())
         options.home = settings.home(options.project if is_outside else None)
-        return HANDLERS[options.action](options)
+        with use_project(options.project):
+            return HANDLERS[options.action](options)
     except USER_ERRORS as error:
         write_message(str(error), sys.stderr)
         return 1

@@ -23,7 +23,7 @@ class Mirror(ThreadingHTTPServer):
     def publish(self, folder, checksums_name, archives):
         """Add a release's archives and their checksum file."""
         self.files |= {f"{folder}/{name}": content for name, content in archives.items()}
-        lines = (f"{hashlib.sha256(content).hexdigest()}  {name}\n" for name, content in archives.items())
+        lines = (checksum_line(name, content) for name, content in archives.items())
         self.files[f"{folder}/{checksums_name}"] = "".join(lines).encode()
 
 
@@ -47,13 +47,29 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def running_mirror():
+def running_mirror(tls=None):
+    """Serve until the block ends, over HTTPS if there is a server context."""
     mirror = Mirror()
+    if tls:
+        mirror.socket = tls.wrap_socket(mirror.socket, server_side=True)
+        mirror.url = mirror.url.replace("http", "https")
     with serve_in_thread(mirror):
         try:
             yield mirror
         finally:
             mirror.closing.set()
+
+
+def enter_project(folder, monkeypatch):
+    """Change to a new project, so that nothing is recorded in the checkout. Return the path of its record."""
+    (folder / "patches").mkdir(parents=True)
+    (folder / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
+    monkeypatch.chdir(folder)
+    return folder / "talos-stacks.sum"
+
+
+def checksum_line(name, content):
+    return f"{hashlib.sha256(content).hexdigest()}  {name}\n"
 
 
 def printing(text):

@@ -1,5 +1,6 @@
-"""Downloading official releases, from a mirror on a loopback address."""
+"""Downloading official releases, from a server on a loopback address."""
 
+import errno
 import hashlib
 import os
 import shutil
@@ -9,16 +10,20 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from pathlib import Path
 
-import httpx
 import pytest
 
+from talos_stacks.cli.main import main
+from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.pulumi_cli import tools
 from talos_stacks.pulumi_cli.shims import find_language_host
-from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, cache_folder, ensure_tool, find_tool, release, transfer
+from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, cache_folder, ensure_tool, find_tool, release, settings
+from talos_stacks.pulumi_cli.tools.checksums import RECEIPT
 from talos_stacks.pulumi_cli.tools.settings import download_host
+from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, TOOLS, VERSITYGW
-from tests.pulumi_cli.mirror import archive, printing, running_mirror
+from tests.pulumi_cli.mirror import archive, checksum_line, enter_project, printing, running_mirror
 from tests.pulumi_cli.scripts import FAKE_GO, script
 from tools.release.checksums import pin
 
@@ -43,7 +48,7 @@ def run_on(monkeypatch, system, machine):
 
 
 def cached_files():
-    return sorted(path.name for path in cache_folder().rglob("*") if path.is_file())
+    return sorted(path.name for path in cache_folder().rglob("*") if path.is_file() and path.name != RECEIPT)
 
 
 @pytest.fixture
@@ -52,8 +57,13 @@ def pulumi(tmp_path):
 
 
 @pytest.fixture(autouse=True)
+def record(tmp_path, monkeypatch):
+    return enter_project(tmp_path / "project", monkeypatch)
+
+
+@pytest.fixture(autouse=True)
 def mirror(tmp_path, monkeypatch):
-    """A mirror with Pulumi, for a Linux machine with an empty cache and only a fake Go on PATH."""
+    """A fake GitHub with Pulumi, for a Linux machine with an empty cache and only a fake Go on PATH."""
     script(tmp_path / "bin/go", FAKE_GO + 'echo built > "$2"')
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -62,8 +72,15 @@ def mirror(tmp_path, monkeypatch):
     run_on(monkeypatch, "Linux", "x86_64")
     with running_mirror() as mirror:
         monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", f"{mirror.url}/")
+        monkeypatch.setattr(settings, "GITHUB", mirror.url)
         mirror.publish(FOLDER, CHECKSUMS, {NAME: CONTENT})
         yield mirror
+
+
+@pytest.fixture
+def third_party(monkeypatch):
+    """Make the server a mirror, rather than the maker's own."""
+    monkeypatch.setattr(settings, "GITHUB", "https://github.invalid")
 
 
 @pytest.mark.parametrize(
@@ -153,7 +170,8 @@ def test_archive_decides_no_path_link_or_permission(mirror, pulumi, tmp_path):
     links = [("pulumi/pulumi", str(outside)), ("pulumi/pulumi-c-python", str(outside))]
     mirror.publish(FOLDER, CHECKSUMS, {NAME: archive(NAME, others | FILES, links)})
     program = ensure_tool(pulumi)
-    assert {path.name: path.lstat().st_mode for path in program.parent.iterdir()} == dict.fromkeys(PROGRAMS, 0o100755)
+    modes = {path.name: path.lstat().st_mode for path in program.parent.iterdir() if path.name != RECEIPT}
+    assert modes == dict.fromkeys(PROGRAMS, 0o100755)
     assert cached_files() == list(PROGRAMS) and not outside.exists()
 
 
@@ -210,7 +228,8 @@ def test_platform_without_a_release_falls_back_to_go(mirror, pulumi, monkeypatch
     assert (ensure_tool(pulumi).read_text(), mirror.requests) == ("built\n", [])
 
 
-def test_refused_connection_without_go_says_how_to_install(pulumi, tmp_path, monkeypatch):
+def test_refused_connection_without_go_says_how_to_install(pulumi, record, tmp_path, monkeypatch):
+    record.write_text(checksum_line(NAME, CONTENT))
     (tmp_path / "bin/go").unlink()
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
@@ -235,7 +254,8 @@ def test_earlier_build_needs_no_download(mirror, pulumi):
     assert (ensure_tool(pulumi), mirror.requests) == (built, [])
 
 
-def test_redirect_is_followed_without_the_mirrors_credentials(mirror, pulumi, monkeypatch):
+def test_redirect_is_followed_without_the_mirrors_credentials(mirror, pulumi, record, monkeypatch):
+    record.write_text(checksum_line(NAME, CONTENT))
     monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", mirror.url.replace("//", "//me:hunter2@"))
     with running_mirror() as storage:
         storage.files["/blob"] = lambda request: request.reply(200, CONTENT, headers=[("Content-Encoding", "gzip")])
@@ -244,19 +264,109 @@ def test_redirect_is_followed_without_the_mirrors_credentials(mirror, pulumi, mo
     assert all(mirror.authorizations) and storage.authorizations == [None]
 
 
-@pytest.mark.parametrize(
-    ("url", "is_secure"),
-    [("https://example.net", True), ("http://example.net", False), ("http://192.0.2.1", False), ("http://[::1]", True)],
-)
-def test_https_and_loopback_are_secure(url, is_secure):
-    assert transfer.is_secure(httpx.URL(url)) is is_secure
+@pytest.mark.parametrize("path", [PATH, f"{FOLDER}/{CHECKSUMS}"], ids=["archive", "checksums"])
+def test_redirect_never_leaves_https(mirror, pulumi, record, tmp_path, monkeypatch, path):
+    ca = new_ca("releases")
+    (tmp_path / "ca.pem").write_bytes(ca.crt)
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    monkeypatch.setenv("TALOS_STACKS_GO_FALLBACK", "off")
+    monkeypatch.delenv("TALOS_STACKS_DOWNLOADS")
+    with running_mirror(server_context(ca.issue("maker", [SERVER_AUTH], hosts=["127.0.0.1"]))) as maker:
+        monkeypatch.setattr(settings, "GITHUB", maker.url)
+        maker.files = mirror.files | {path: lambda it: it.reply(302, headers=[("Location", mirror.url + path)])}
+        with pytest.raises(ToolError, match="without HTTPS"):
+            ensure_tool(pulumi)
+        assert mirror.requests == [] and not record.exists()
+        maker.files = mirror.files
+        assert "released" in ensure_tool(pulumi).parts
 
 
-def test_checksum_file_is_not_read_over_an_insecure_connection(mirror, pulumi, monkeypatch):
-    monkeypatch.setattr(transfer, "is_secure", lambda _: False)
-    lines = []
-    ensure_tool(pulumi, lines.append)
-    assert mirror.requests == [] and "over HTTPS" in lines[1]
+def test_first_download_records_all_platforms_for_a_colleague_with_a_mirror(mirror, pulumi, record, monkeypatch):
+    archives = {name: CONTENT + name.encode() for name in PULUMI.release.archives(PULUMI.version).values()}
+    mirror.publish(FOLDER, CHECKSUMS, archives | {"source.zip": b""})
+    ensure_tool(pulumi)
+    assert record.read_text() == "".join(checksum_line(*item) for item in archives.items())
+    shutil.rmtree(cache_folder())
+    run_on(monkeypatch, "Darwin", "arm64")
+    monkeypatch.setattr(settings, "GITHUB", "https://github.invalid")
+    del mirror.files[f"{FOLDER}/{CHECKSUMS}"]
+    assert "released" in ensure_tool(pulumi).parts
+
+
+@pytest.mark.parametrize("is_mirror", [False, True])
+def test_later_download_must_match_the_record(mirror, pulumi, record, request, is_mirror):
+    ensure_tool(pulumi)
+    shutil.rmtree(cache_folder())
+    if is_mirror:
+        request.getfixturevalue("third_party")
+    mirror.publish(FOLDER, CHECKSUMS, {NAME: CONTENT + b"changed"})
+    with pytest.raises(ToolError, match=r"wrong checksum: .*, but talos-stacks.sum expects"):
+        ensure_tool(pulumi)
+    assert (cached_files(), record.read_text()) == ([], checksum_line(NAME, CONTENT))
+
+
+def test_release_that_contradicts_the_record_of_another_platform_is_not_installed(mirror, pulumi, record):
+    other = NAME.replace("linux", "darwin")
+    record.write_text(checksum_line(other, b"earlier"))
+    mirror.publish(FOLDER, CHECKSUMS, {NAME: CONTENT, other: CONTENT})
+    with pytest.raises(ToolError, match=f"for {other}, but talos-stacks.sum expects"):
+        ensure_tool(pulumi)
+    assert cached_files() == []
+
+
+def test_mirror_is_not_asked_until_the_makers_checksums_are_recorded(mirror, third_party, pulumi, record):
+    with pytest.raises(ToolError, match=f"https://github.com{FOLDER}/{CHECKSUMS} to talos-stacks.sum"):
+        ensure_tool(pulumi)
+    assert (mirror.requests, cached_files()) == ([], [])
+    record.write_bytes(mirror.files[f"{FOLDER}/{CHECKSUMS}"])
+    assert "released" in ensure_tool(pulumi).parts
+
+
+@pytest.mark.parametrize("line", ["<<<<<<< HEAD\n", checksum_line(NAME, b"")[1:], checksum_line(NAME, b"other")])
+def test_damaged_record_is_not_taken_for_a_missing_checksum(mirror, pulumi, record, line):
+    record.write_text(checksum_line(NAME, CONTENT) + line)
+    with pytest.raises(ToolError, match=r"talos-stacks.sum:2: "):
+        ensure_tool(pulumi)
+    assert mirror.requests == []
+
+
+def test_cached_release_is_recorded_in_the_next_project_unless_that_contradicts_it(
+    mirror, pulumi, record, tmp_path, monkeypatch
+):
+    with monkeypatch.context() as outside:
+        outside.chdir(tmp_path)
+        outside.setattr("talos_stacks.project.DATA", tmp_path)  # as in a wheel
+        program = ensure_tool(pulumi)
+    assert list(tmp_path.rglob(record.name)) == []
+    record.write_text(checksum_line("other.zip", b"").strip())
+    assert (ensure_tool(pulumi), mirror.requests.count(PATH)) == (program, 1)
+    assert record.read_text() == checksum_line("other.zip", b"") + checksum_line(NAME, CONTENT)
+    record.write_text(checksum_line(NAME, b"other"))
+    with pytest.raises(ToolError, match="delete that folder"):
+        ensure_tool(pulumi)
+
+
+def test_read_only_project_gets_the_makers_release_and_one_warning(pulumi, record, monkeypatch):
+    real_open, lines = Path.open, []
+
+    def open_read_only(path, mode="r", *arguments, **options):
+        if path == record and mode == "a":
+            raise OSError(errno.EROFS, "Read-only file system", str(path))
+        return real_open(path, mode, *arguments, **options)
+
+    monkeypatch.setattr(Path, "open", open_read_only)
+    assert ensure_tool(pulumi, lines.append) == ensure_tool(pulumi, lines.append)
+    assert len([line for line in lines if line.startswith(f"warning: cannot record checksums in {record}")]) == 1
+
+
+@pytest.mark.parametrize("command", [["recover", "--stack", "a", "--project"], ["pulumi", "version", "--cwd"]])
+def test_record_is_that_of_the_project_that_the_command_names(mirror, pulumi, record, tmp_path, monkeypatch, command):
+    monkeypatch.setattr(tools, "read_pins", lambda _: {})
+    record.write_text(checksum_line(NAME, b"other"))
+    (record.parent / "Pulumi.a.yaml").touch()
+    elsewhere = enter_project(tmp_path / "elsewhere", monkeypatch)
+    assert main([*command, str(record.parent)]) == 1
+    assert (mirror.requests, cached_files(), elsewhere.exists()) == ([PATH], [], False)
 
 
 def test_concurrent_runs_download_once(mirror, pulumi):
@@ -271,7 +381,8 @@ def test_concurrent_runs_download_once(mirror, pulumi):
     assert first == second and mirror.requests.count(PATH) == 1
 
 
-def test_killed_download_is_invisible_and_the_next_run_removes_it(mirror, pulumi):
+def test_killed_download_is_invisible_and_the_next_run_removes_it(mirror, pulumi, record):
+    record.write_text(checksum_line(NAME, CONTENT))
     is_started = threading.Event()
 
     def stall(request):
@@ -298,6 +409,7 @@ def test_damaged_release_is_replaced(pulumi):
 
 @pytest.mark.parametrize(("value", "host"), [("", "https://github.com"), (" OFF ", None)])
 def test_downloads_come_from_github_unless_they_are_off(monkeypatch, value, host):
+    monkeypatch.setattr(settings, "GITHUB", release.GITHUB)
     monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", value)
     assert download_host() == host
 

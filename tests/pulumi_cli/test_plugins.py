@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import shutil
 import subprocess
 import sys
 from importlib.metadata import distribution
@@ -17,10 +18,11 @@ from talos_stacks.pulumi_cli import command, downloads
 from talos_stacks.pulumi_cli.downloads import NO_ACQUISITION, prepare_downloads
 from talos_stacks.pulumi_cli.shims import write_script
 from talos_stacks.pulumi_cli.stack import PulumiError, run_pulumi
-from talos_stacks.pulumi_cli.tools import ToolError, plugins
+from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, plugins, settings
+from talos_stacks.pulumi_cli.tools.checksums import known_checksums
 from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, install_plugins, is_verified
 from talos_stacks.pulumi_cli.tools.release import current_platform
-from tests.pulumi_cli.mirror import archive, printing, running_mirror
+from tests.pulumi_cli.mirror import archive, enter_project, printing, running_mirror
 from tools.release.checksums import pin_plugins
 
 pytestmark = pytest.mark.slow
@@ -43,6 +45,7 @@ def mirror(tmp_path, monkeypatch):
     for name in [name for name in os.environ if name.lower().endswith("_proxy") or name == NO_ACQUISITION]:
         monkeypatch.delenv(name)
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("talos_stacks.project.DATA", tmp_path)  # so that nothing is recorded in the checkout
     downloads._install_once.cache_clear()
     with running_mirror() as mirror:
         monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", mirror.url)
@@ -141,7 +144,7 @@ def test_impossible_download_is_reported_and_never_left_to_pulumi(fake, mirror, 
     TALOS.folder.mkdir(parents=True)
     assert [run_pulumi(fake, "up").stdout for _ in range(2)] == ["up true\n"] * 2
     errors = capsys.readouterr().err
-    assert errors.count("stays in use, and is not verified") == 1 and errors.count("a stack that needs it fails") == 3
+    assert errors.count("stays in use, and is not verified") == 1 and errors.count("A stack that needs it fails") == 3
     assert not any(map(is_verified, PLUGINS))
 
 
@@ -155,10 +158,54 @@ def test_lab_and_disabled_downloads_fetch_nothing(variables, expected, fake, mir
     assert (prepare_downloads(fake, ["up"], Path()), mirror.requests) == (expected, [])
 
 
-def test_checkout_without_pins_leaves_the_plugins_to_pulumi(fake, mirror, tmp_path, capsys):
+@pytest.fixture
+def record(tmp_path, monkeypatch):
+    """The record of a new project, for a talos-stacks without pins."""
     (tmp_path / "SHA256SUMS").unlink()
-    assert (prepare_downloads(fake, ["up"], Path()), mirror.requests, capsys.readouterr().err) == ({}, [], "")
+    monkeypatch.setattr("talos_stacks.pulumi_cli.tools.read_pins", lambda _: {})
+    return enter_project(tmp_path / "project", monkeypatch)
+
+
+def test_unpinned_plugin_is_recorded_from_its_maker_and_must_match_later(fake, mirror, record, monkeypatch):
+    monkeypatch.setattr(settings, "GITHUB", mirror.url)
+    assert run_pulumi(fake, "up").stdout == "up true\n"
+    assert all(map(is_verified, PLUGINS)) and len(record.read_text().splitlines()) == len(mirror.requests) == 4
+    shutil.rmtree(TALOS.folder)
+    mirror.files[TALOS_PATH] += b"changed"
+    with pytest.raises(ToolError, match=r"wrong checksum: .*, but talos-stacks.sum expects"):
+        install_plugins(fake, PLUGINS, print)
+    assert not TALOS.folder.exists()
+
+
+def test_plugin_from_another_project_is_recorded_without_a_download(fake, mirror, record, tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "GITHUB", mirror.url)
+    install_plugins(fake, [TALOS], print)
+    second = enter_project(tmp_path / "second", monkeypatch)
+    install_plugins(fake, [TALOS], print)
+    assert (second.read_text(), mirror.requests) == (record.read_text(), [TALOS_PATH])
+    second.write_text("0" * 64 + record.read_text()[64:])
     assert not is_verified(TALOS)
+
+
+def test_mirror_needs_the_record_that_the_advised_command_writes(fake, mirror, record, monkeypatch, capsys):
+    assert run_pulumi(fake, "up").stdout == "up true\n"
+    assert capsys.readouterr().err.count("no checksum is known") == 4
+    with pytest.raises(PulumiError, match="run `talos-stacks pulumi plugin install` in the project"):
+        run_pulumi(fake, "plugin", "install")
+    assert mirror.requests == [] and not record.exists()
+
+    names = PULUMI.release.archives(PULUMI.version).values()
+    folder, _, checksums = PULUMI.release.url("", PULUMI.version, PULUMI.release.checksums_name).rpartition("/")
+    mirror.publish(folder, checksums, dict.fromkeys(names, b""))
+    with monkeypatch.context() as with_github:
+        with_github.setattr(settings, "GITHUB", mirror.url)
+        run_pulumi(fake, "plugin", "install")
+    assert known_checksums({}).keys() == {*names, *(name for it in PLUGINS for name in it.archives().values())}
+
+    shutil.rmtree(plugins.plugin_cache())
+    monkeypatch.setattr(plugins, "current_platform", lambda: "darwin-arm64")
+    run_pulumi(fake, "plugin", "install")
+    assert all(map(is_verified, PLUGINS))
 
 
 def test_real_language_host_never_gets_to_create_the_projects_environment(fake, tmp_path):

@@ -227,6 +227,7 @@ class Project:
             "PULUMI_BACKEND_URL": (self.folder / "state").as_uri(),
             "PULUMI_CONFIG_PASSPHRASE_FILE": str(self.folder / "passphrase"),
             "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
+            "TALOS_STACKS_DOWNLOADS": "off",  # the plugins that it needs are in bin/
             "PULUMI_SKIP_UPDATE_CHECK": "true",
             "XDG_STATE_HOME": str(self.folder / "user-state"),
             "NO_COLOR": "1",

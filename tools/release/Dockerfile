@@ -10,7 +10,7 @@ RUN --mount=type=bind,target=/source,rw \
  && /program/bin/pip install --no-cache-dir --no-deps --no-build-isolation /source
 
 # Install the plugins that match the Python packages above, so that Pulumi downloads nothing at run time.
-# talos-stacks compares them with the pinned checksums, if the checkout has any.
+# Each comes from its maker's release, and must match the checksum that the checkout pins, if it has one.
 ENV PULUMI_HOME=/pulumi
 RUN plugin() { /program/bin/talos-stacks pulumi plugin install resource "$1" "$(/program/bin/pip show "$2" | sed -n 's/^Version: //p')" $3; } \
  && plugin talos pulumiverse-talos "--server github://api.github.com/pulumiverse" \

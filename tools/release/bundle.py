@@ -14,7 +14,7 @@ from pathlib import Path
 from talos_stacks.cli.deployed.plugins import PACKAGES, find, package_version
 from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
-from talos_stacks.pulumi_cli.tools.plugins import RECEIPT
+from talos_stacks.pulumi_cli.tools.checksums import RECEIPT
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, VERSITYGW
 
 TOOLS = (PULUMI, ETCD, ETCDUTL, VERSITYGW)

@@ -4,16 +4,14 @@ With ``--check``, it downloads nothing, and fails if a pin is missing.
 """
 
 import argparse
-import hashlib
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from talos_stacks.pulumi_cli.tools import Tool, ToolError, plugins
 from talos_stacks.pulumi_cli.tools.download import published_checksums
-from talos_stacks.pulumi_cli.tools.release import PINNED_CHECKSUMS, read_pins
-from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host
-from talos_stacks.pulumi_cli.tools.transfer import UnavailableError, read_chunks
+from talos_stacks.pulumi_cli.tools.release import GITHUB, PINNED_CHECKSUMS, format_checksums, read_pins
+from talos_stacks.pulumi_cli.tools.transfer import UnavailableError
 from talos_stacks.simulator.tools import OLDER_ETCD, TOOLS
 from tools.release.images import pin_images, unpinned_images
 
@@ -36,13 +34,8 @@ def pin(tools: Iterable[Tool], host: str) -> None:
 
 def pin_plugins(host: str) -> None:
     """Download each plugin's archives, and pin their checksums. Raises UnavailableError, or ToolError for a change."""
-    checksums = {}
-    for plugin in plugins.PLUGINS:
-        for name in plugin.archives().values():
-            digest = hashlib.sha256()
-            for chunk in read_chunks(plugin.url(host, name), timeout=30, limit=2**30, secure_only=True):
-                digest.update(chunk)
-            checksums[name] = digest.hexdigest()
+    archives = ((plugin, name) for plugin in plugins.PLUGINS for name in plugin.archives().values())
+    checksums = {name: plugin.published_checksum(host, name) for plugin, name in archives}
     _write_pins(plugins.PINS_FOLDER, checksums)
 
 
@@ -50,7 +43,7 @@ def _write_pins(folder: Path, checksums: Mapping[str, str]) -> None:
     for name, pinned in read_pins(folder).items():
         if checksums.get(name, pinned) != pinned:
             raise ToolError(f"the published checksum of {name} differs from the pinned one; find out why")
-    (folder / PINNED_CHECKSUMS).write_text("".join(f"{checksum}  {name}\n" for name, checksum in checksums.items()))
+    (folder / PINNED_CHECKSUMS).write_text(format_checksums(checksums))
 
 
 def required_archives() -> Iterator[tuple[Path, str]]:
@@ -71,11 +64,8 @@ def _check() -> None:
 
 
 def _pin_all() -> None:
-    host = download_host()
-    if not host:
-        raise ToolError(f"{DOWNLOADS_VARIABLE} is off; unset it to read the published checksums")
-    pin(_TOOLS, host)
-    pin_plugins(host)
+    pin(_TOOLS, GITHUB)  # never from a mirror
+    pin_plugins(GITHUB)
     pin_images(_ROOT)
 
 

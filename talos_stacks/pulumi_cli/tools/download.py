@@ -7,7 +7,7 @@ import tarfile
 import time
 import zipfile
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
@@ -15,8 +15,16 @@ from typing import IO
 
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools.build import ToolError
-from talos_stacks.pulumi_cli.tools.release import Release, parse_checksums
-from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE
+from talos_stacks.pulumi_cli.tools.checksums import (
+    RECEIPT,
+    RECORD,
+    known_checksums,
+    origin,
+    record_or_warn,
+    require_agreement,
+)
+from talos_stacks.pulumi_cli.tools.release import GITHUB, Release, format_checksums, parse_checksums
+from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, is_mirror
 from talos_stacks.pulumi_cli.tools.transfer import UnavailableError, read_chunks
 
 _MIB = 1024 * 1024
@@ -32,8 +40,8 @@ class DownloadPlan:
     version: str
     archive: str
     """The archive's file name."""
-    checksum: str | None
-    """The pinned SHA-256. Without one, the release's own checksum file is used."""
+    pins: Mapping[str, str]
+    """The SHA-256 of the archives that talos-stacks pins."""
     host: str
     """The URL of GitHub or of a mirror."""
     timeout: float
@@ -59,9 +67,8 @@ def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
         unpacked = staging / folder.name
         unpacked.mkdir(parents=True)
         try:
-            caveat = "" if plan.checksum else "; no checksum is pinned for it, so only damage is detected"
-            report(f"==> downloading {plan.archive}, once{caveat}")
-            _fetch_verified(plan, staging / plan.archive, report)
+            checksums = _fetch_verified(plan, staging / plan.archive, report)
+            (unpacked / RECEIPT).write_text(format_checksums(checksums))
             _unpack(staging / plan.archive, plan.release.programs, unpacked)
             if not plan.is_usable(unpacked / plan.program.name):
                 raise UnavailableError(f"{plan.archive} has no {plan.program.name} that runs on this machine")
@@ -74,20 +81,39 @@ def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
 
 
 def published_checksums(release: Release, version: str, host: str, timeout: float) -> dict[str, str]:
-    """Return the SHA-256 of each archive from the release's checksum file. Raises UnavailableError."""
+    """Return the SHA-256 of each platform's archive from the release's checksum file. Raises UnavailableError."""
     url = release.url(host, version, release.checksums_name)
-    content = b"".join(read_chunks(url, timeout=timeout, limit=_MIB, secure_only=True))
-    return parse_checksums(content.decode(errors="replace"))
+    listed = parse_checksums(b"".join(read_chunks(url, timeout=timeout, limit=_MIB)).decode(errors="replace"))
+    return {name: listed[name] for name in release.archives(version).values() if name in listed}
 
 
-def _fetch_verified(plan: DownloadPlan, path: Path, report: Callable[[str], None]) -> None:
-    """Save the archive at ``path``. Raises ToolError if its checksum is wrong or unknown."""
-    source = "talos-stacks" if plan.checksum else plan.release.checksums_name.format(version=plan.version)
-    expected = plan.checksum or published_checksums(plan.release, plan.version, plan.host, plan.timeout).get(path.name)
-    if not expected:
+def record_published(published: Mapping[str, str], pins: Mapping[str, str], report: Callable[[str], None]) -> None:
+    """Record the checksums of a maker's release. Raises ToolError if one has changed since it was recorded."""
+    require_agreement(published, pins, "the release", "nothing was installed. Ask its maker why it has changed")
+    record_or_warn(published, pins, report)
+
+
+def _fetch_verified(plan: DownloadPlan, path: Path, report: Callable[[str], None]) -> dict[str, str]:
+    """Save the archive at ``path``, and return the release's checksums. Raises ToolError for a wrong or unknown one."""
+    known, source = known_checksums(plan.pins), origin(plan.archive, plan.pins)
+    checksums = {name: known[name] for name in plan.release.archives(plan.version).values() if name in known}
+    is_new = plan.archive not in checksums
+    if is_new and is_mirror(plan.host):
+        url = plan.release.url(GITHUB, plan.version, plan.release.checksums_name)
+        raise ToolError(
+            f"{plan.archive} was not downloaded from the mirror in {DOWNLOADS_VARIABLE}, because no checksum is known"
+            f" for it; append the maker's checksums from {url} to {RECORD} in the project, and commit that file"
+        )
+    report(f"==> downloading {plan.archive}, once")
+    if is_new:
+        checksums = published_checksums(plan.release, plan.version, plan.host, plan.timeout)
+        source = plan.release.checksums_name.format(version=plan.version)
+    if plan.archive not in checksums:
         raise ToolError(f"{source} has no checksum for {plan.archive}; {_FIX}")
     actual = save(plan.release.url(plan.host, plan.version, plan.archive), path, plan.timeout, report)
-    require_checksum(plan.archive, actual, expected, source)
+    require_checksum(plan.archive, actual, checksums[plan.archive], source)
+    record_published(checksums, plan.pins, report)
+    return checksums
 
 
 def save(url: str, path: Path, timeout: float, report: Callable[[str], None]) -> str:
@@ -103,7 +129,7 @@ def save(url: str, path: Path, timeout: float, report: Callable[[str], None]) ->
     return digest.hexdigest()
 
 
-def require_checksum(archive: str, actual: str, expected: str, source: str = "talos-stacks") -> None:
+def require_checksum(archive: str, actual: str, expected: str, source: str) -> None:
     """Raise ToolError if an archive's SHA-256 is not the one that ``source`` has for it."""
     if actual != expected:
         raise ToolError(

@@ -1,25 +1,37 @@
-"""Install the provider plugins from archives with pinned checksums.
+"""Install the provider plugins from archives whose checksums are pinned or recorded.
 
 Pulumi's own downloads have no checksum. Its ``plugin install --checksum`` skips a plugin that is already in its cache,
 wherever that came from, and knows nothing of our mirror. So we download and verify each archive, and Pulumi unpacks it.
+
+The checksum files of these releases are of no use: the publish.yml of pulumi/ci-mgmt writes SHA-1 into them. So a new
+checksum is that of the archive itself.
 """
 
+import hashlib
 import os
 import shutil
 import tempfile
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.pulumi_cli.launcher import NO_UPDATE_CHECK, Launch
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools.build import ToolError
+from talos_stacks.pulumi_cli.tools.checksums import (
+    RECEIPT,
+    RECORD,
+    known_checksums,
+    origin,
+    record_checksums,
+    record_or_warn,
+)
 from talos_stacks.pulumi_cli.tools.release import PLATFORMS, asset_url, current_platform, read_pins
-from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host
+from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host, is_mirror
 
 PINS_FOLDER = Path(__file__).parent
-RECEIPT = "talos-stacks.sha256"
-"""The file in an installed plugin's folder that has the SHA-256 of the verified archive."""
+_RECORD_COMMAND = "talos-stacks pulumi plugin install"
 _TIMEOUT = 15.0
 """How many seconds a download may stall."""
 
@@ -54,6 +66,15 @@ class Plugin:
         """Return the URL of one of its archives."""
         return asset_url(host, self.repository, self.version, archive)
 
+    def published_checksum(self, host: str, archive: str) -> str:
+        """Download one of its archives, and return the SHA-256. Raises UnavailableError."""
+        from talos_stacks.pulumi_cli.tools.transfer import read_chunks  # httpx is slow to import
+
+        digest = hashlib.sha256()
+        for chunk in read_chunks(self.url(host, archive), timeout=_TIMEOUT, limit=2**30):
+            digest.update(chunk)
+        return digest.hexdigest()
+
 
 PLUGINS = (
     Plugin("talos", "pulumiverse-talos", "pulumiverse/pulumi-talos"),
@@ -74,62 +95,86 @@ def pinned_checksums() -> dict[str, str]:
 
 
 def is_verified(plugin: Plugin) -> bool:
-    """Return whether the plugin in Pulumi's cache was installed from the pinned archive."""
-    receipt = plugin.folder / RECEIPT
-    return receipt.is_file() and receipt.read_text().strip() == _pin(plugin)
+    """Return whether the plugin in Pulumi's cache is from a verified archive that this project does not contradict."""
+    receipt, known = _receipt(plugin), known_checksums(pinned_checksums())
+    return bool(receipt) and all(known.get(name, checksum) == checksum for name, checksum in receipt.items())
 
 
-def _pin(plugin: Plugin) -> str | None:
-    return pinned_checksums().get(plugin.archives().get(current_platform(), ""))
+def _receipt(plugin: Plugin) -> dict[str, str]:
+    path, archive = plugin.folder / RECEIPT, plugin.archives().get(current_platform())
+    checksum = path.read_text().strip() if path.is_file() else ""
+    return {archive: checksum} if archive and checksum else {}
 
 
-def install_plugins(pulumi: Path, plugins: Iterable[Plugin], report: Callable[[str], None]) -> None:
+def install_plugins(
+    pulumi: Path, plugins: Iterable[Plugin], report: Callable[[str], None], *, are_required: bool = False
+) -> None:
     """Install the plugins that are neither verified nor on PATH. Raises ToolError, as for a wrong checksum.
 
-    A download that is impossible is only reported, because a stack needs at most two of the plugins.
+    Unless they ``are_required``, an impossible download is only reported, because a stack needs at most two plugins.
     """
     host = download_host()
     if host is None:
         return
     for plugin in plugins:
-        if shutil.which(f"pulumi-resource-{plugin.name}") or is_verified(plugin):
+        if shutil.which(f"pulumi-resource-{plugin.name}"):
+            continue
+        if is_verified(plugin):  # perhaps for another project
+            with suppress(OSError):  # a read-only project
+                record_checksums(_receipt(plugin), pinned_checksums(), report)
             continue
         plugin_cache().mkdir(parents=True, exist_ok=True)
         lock = plugin_cache().with_name("talos-stacks-plugins.lock")
         with hold(lock, lambda: report("==> waiting: another process is downloading a plugin")):
-            if not is_verified(plugin):
-                _install(pulumi, plugin, host, report)
+            problem = "" if is_verified(plugin) else _install(pulumi, plugin, host, report)
+        if not problem:
+            continue
+        failure = f"cannot download the plugin {plugin.name} {plugin.version}: {problem}"
+        if are_required:
+            raise ToolError(failure)
+        effect = "A stack that needs it fails"
+        if plugin.folder.exists():
+            effect = "The installed copy stays in use, and is not verified"
+        report(f"warning: {failure}. {effect}")
 
 
-def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], None]) -> None:
+def record_plugins(host: str, report: Callable[[str], None]) -> None:
+    """Record the plugins' checksums for all platforms from their makers' releases. Raises UnavailableError."""
+    pins = pinned_checksums()
+    known = known_checksums(pins)
+    for plugin in PLUGINS:
+        if missing := [name for name in plugin.archives().values() if name not in known]:
+            report(f"==> reading the checksums of the plugin {plugin.name} for other platforms, once")
+            record_or_warn({name: plugin.published_checksum(host, name) for name in missing}, pins, report)
+
+
+def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], None]) -> str:
+    """Install a plugin, or return why it cannot be downloaded and what to do."""
     from talos_stacks.pulumi_cli.tools.download import require_checksum, save  # httpx is slow to import
     from talos_stacks.pulumi_cli.tools.transfer import UnavailableError
 
-    expected = _pin(plugin)
-    if expected is None:
-        report(_describe_failure(plugin, f"no checksum is pinned for {current_platform()}"))
-        return
-    name = plugin.archives()[current_platform()]
+    name, pins = plugin.archives().get(current_platform()), pinned_checksums()
+    if name is None:
+        return f"there is none for {current_platform()}; install it yourself, and set {DOWNLOADS_VARIABLE} to off"
+    expected = known_checksums(pins).get(name)
+    if expected is None and is_mirror(host):
+        return (
+            f"no checksum is known for it, so the mirror in {DOWNLOADS_VARIABLE} is not used; run"
+            f" `{_RECORD_COMMAND}` in the project without that variable, and commit {RECORD}"
+        )
     report(f"==> downloading {name}, once")
     with tempfile.TemporaryDirectory() as folder:
         archive = Path(folder, name)
         try:
-            require_checksum(name, save(plugin.url(host, name), archive, _TIMEOUT, report), expected)
+            actual = save(plugin.url(host, name), archive, _TIMEOUT, report)
         except UnavailableError as error:
-            report(_describe_failure(plugin, str(error)))
-            return
+            return f"{error}; set {DOWNLOADS_VARIABLE} to a mirror, or to off if you install the plugins yourself"
+        if expected:
+            require_checksum(name, actual, expected, origin(name, pins))
         arguments = ["plugin", "install", "resource", plugin.name, plugin.version, "--reinstall", f"--file={archive}"]
         result = Launch([str(pulumi), *arguments], {**os.environ, **NO_UPDATE_CHECK}).capture()
     if result.returncode:
         raise ToolError(f"Pulumi cannot install {name}: {result.stderr.strip()}")
-    (plugin.folder / RECEIPT).write_text(f"{expected}\n")
-
-
-def _describe_failure(plugin: Plugin, reason: str) -> str:
-    effect = "a stack that needs it fails"
-    if plugin.folder.exists():
-        effect = "the installed copy stays in use, and is not verified"
-    return (
-        f"warning: cannot download the plugin {plugin.name} {plugin.version} ({reason}); {effect}."
-        f" Set {DOWNLOADS_VARIABLE} to a mirror, or to off if you install the plugins yourself"
-    )
+    (plugin.folder / RECEIPT).write_text(f"{actual}\n")
+    record_or_warn({name: actual}, pins, report)
+    return ""

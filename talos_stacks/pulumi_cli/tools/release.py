@@ -53,6 +53,11 @@ def parse_checksums(text: str) -> dict[str, str]:
     return {name: digest.lower() for digest, name in re.findall(r"^([0-9a-fA-F]{64}) [ *](\S+)\r?$", text, re.M)}
 
 
+def format_checksums(checksums: Mapping[str, str]) -> str:
+    """Return the SHA-256 of each file as ``sha256sum`` prints it."""
+    return "".join(f"{checksum}  {name}\n" for name, checksum in checksums.items())
+
+
 def read_pins(folder: Path) -> dict[str, str]:
     """Return the SHA-256 of each archive that is pinned in a folder."""
     path = folder / PINNED_CHECKSUMS

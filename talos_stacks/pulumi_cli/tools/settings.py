@@ -32,6 +32,11 @@ def download_host() -> str | None:
     return value.rstrip("/") or GITHUB
 
 
+def is_mirror(host: str) -> bool:
+    """Return whether a result of ``download_host`` is not where the makers publish their releases."""
+    return host != GITHUB
+
+
 def is_fallback_allowed() -> bool:
     """Return whether Go may build a tool whose release cannot be downloaded. Raises ToolError."""
     value = os.environ.get(FALLBACK_VARIABLE, "").strip()

@@ -3,8 +3,6 @@
 import queue
 import threading
 from collections.abc import Iterator
-from contextlib import suppress
-from ipaddress import ip_address
 
 import httpx
 
@@ -17,11 +15,11 @@ class UnavailableError(Exception):
     """A download is impossible. The message has the reason, and never the credentials in a URL."""
 
 
-def read_chunks(url: str, *, timeout: float, limit: int, secure_only: bool = False) -> Iterator[bytes]:
+def read_chunks(url: str, *, timeout: float, limit: int) -> Iterator[bytes]:
     """Yield a file of at most ``limit`` bytes. Raises UnavailableError.
 
     Each chunk must arrive within ``timeout`` seconds. A thread does the transfer, because the timeouts of httpx cover
-    neither name resolution nor a server that sends a byte at a time. ``secure_only`` also applies to redirects.
+    neither name resolution nor a server that sends a byte at a time. No redirect may leave HTTPS.
     """
     host = url.split("/")[2].rpartition("@")[2]
     chunks: queue.SimpleQueue[bytes | Exception] = queue.SimpleQueue()
@@ -29,7 +27,7 @@ def read_chunks(url: str, *, timeout: float, limit: int, secure_only: bool = Fal
 
     def transfer() -> None:
         try:
-            for chunk in _stream(url, timeout, secure_only):
+            for chunk in _stream(url, timeout):
                 if stop.is_set():
                     return
                 chunks.put(chunk)
@@ -51,18 +49,10 @@ def read_chunks(url: str, *, timeout: float, limit: int, secure_only: bool = Fal
         stop.set()
 
 
-def is_secure(url: httpx.URL) -> bool:
-    """Return whether nobody on the network can change the response from a URL."""
-    with suppress(ValueError):
-        if ip_address(url.host).is_loopback:
-            return True
-    return url.scheme == "https" or url.host == "localhost"
-
-
-def _stream(url: str, timeout: float, secure_only: bool) -> Iterator[bytes]:
+def _stream(url: str, timeout: float) -> Iterator[bytes]:
     def check(request: httpx.Request) -> None:
-        if secure_only and not is_secure(request.url):
-            raise UnavailableError(f"{request.url.path} has no pinned checksum, so it must be served over HTTPS")
+        if httpx.URL(url).scheme == "https" and request.url.scheme != "https":
+            raise UnavailableError(f"it redirects to {request.url.host} without HTTPS")
 
     with (
         blocking_client(timeout=2 * timeout, event_hooks={"request": [check]}) as client,

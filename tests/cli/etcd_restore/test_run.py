@@ -1,10 +1,14 @@
 """What a confirmed `etcd restore` does to the control planes and the workers."""
 
+import json
 from dataclasses import replace
+from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
 from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.lifecycle.inspection import recorded_machines
 from talos_stacks.lifecycle.snapshots import bolt
 from tests.cli.etcd_restore.project import IDENTITY, RESTORED, checkpoints, secrets
 from tests.cli.updates import Keyboard
@@ -36,6 +40,20 @@ def test_lost_nodes_are_left_out(project, memory):
     out = project.restore("--lost=cp1", "--lost=cp3").out
     assert memory.changes == ["Reset cp2", "EtcdRecover cp2", "Bootstrap cp2"]
     assert "replace cp1" in out and "replace cp3" in out
+
+
+def test_machine_that_differs_from_its_record_stops_the_restore(project, memory, monkeypatch):
+    memory["cp3"].enter_maintenance()
+    monkeypatch.setenv(RECONFIGURE, "cp3")
+    Path("hardware").mkdir()
+    record = {"address": memory["cp3"].address, "serial": "S1", "disks": [], "links": []}
+    Path("hardware/demo.json").write_text(json.dumps({"machines": [record]}))
+    monkeypatch.setattr(recorded_machines, "read_links", AsyncMock(return_value={}))
+    monkeypatch.setattr(recorded_machines, "read_identity", identity := AsyncMock(return_value=("", "S2")))
+    assert 'the serial number is "S2", not "S1"' in project.rejection("--discard-current", "--yes")
+    identity.return_value = ("", "S1")
+    project.restore("--discard-current")
+    assert "ApplyConfiguration cp3" in memory.changes
 
 
 def test_new_machine_is_configured_after_the_old_members_are_erased(project, memory, monkeypatch):

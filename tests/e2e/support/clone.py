@@ -37,6 +37,7 @@ class Clone:
             "PULUMI_CONFIG_PASSPHRASE": "the user's own",
             "PULUMI_SKIP_UPDATE_CHECK": "true",
             "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
+            "TALOS_STACKS_DOWNLOADS": "off",  # or the real plugins would replace the lab's
         }
         copy_repository(self.folder)
         self._install(engine)

@@ -140,10 +140,7 @@ def check_plugins(subject: CheckTarget) -> Iterator[Diagnosis]:
         if executable := find(name):
             yield Diagnosis(f"plugin {name}", "good", str(executable))
         else:
-            message = (
-                f"{package_version(name)} is not installed; the first run downloads it"
-                " from github.com or get.pulumi.com"
-            )
+            message = f"{package_version(name)} is not installed; the first run downloads it from github.com"
             yield Diagnosis(
                 f"plugin {name}",
                 "notice",
