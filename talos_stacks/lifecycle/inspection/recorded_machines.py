@@ -11,7 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Self
 
-from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.hardware import is_physical, mac_address, read_links
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.system import read_identity
@@ -85,22 +85,27 @@ class RecordedMachines:
 
     def __init__(self, project: Path, stack: str, topology: Topology) -> None:
         self._project, self._stack, self._topology = project, stack, topology
+        self._subject = f"the machine that {file_name(stack)} records"
 
     async def unmet(self, client_pool: ClientPool, node: Addressable) -> Unmet | None:
         """Return why the machine at a node's address may not be the recorded one. Raises InventoryError."""
+        if node.name not in self._fingerprints:
+            return None
+        try:
+            return await self.mismatch(await client_pool.anonymous(node), node)
+        except TalosError as error:
+            return Unmet(error.message, error.hint, self._subject)
+
+    async def mismatch(self, client: Client, node: Addressable) -> Unmet | None:
+        """Return how a machine differs from its node's record, if any. Raises TalosError and InventoryError."""
         expected = self._fingerprints.get(node.name)
         if expected is None:
             return None
-        waiting_for = f"the machine that {file_name(self._stack)} records"
-        try:
-            client = await client_pool.anonymous(node)
-            uuid, serial = await read_identity(client)
-            macs = map(mac_address, filter(is_physical, (await read_links(client)).values()))
-        except TalosError as error:
-            return Unmet(error.message, error.hint, waiting_for)
+        uuid, serial = await read_identity(client)
+        macs = map(mac_address, filter(is_physical, (await read_links(client)).values()))
         if differences := expected.differences(Fingerprint.of(uuid, serial, macs)):
             hint = how_to_record(node.address, self._stack)
-            return Unmet(f"another machine: {differences}", hint, waiting_for, final_after=SETTLE_SECONDS)
+            return Unmet(f"another machine: {differences}", hint, self._subject, final_after=SETTLE_SECONDS)
         return None
 
     async def require(self, client_pool: ClientPool, node: Addressable, wait_options: WaitOptions) -> None:

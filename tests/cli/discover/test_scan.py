@@ -2,11 +2,15 @@
 
 import asyncio
 import json
+from types import SimpleNamespace
 
 import pytest
 
+from talos_stacks.cli.commands.doctor import hardware
+from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.inspection.fit import check_fit
 from talos_stacks.simulator import stackfile
@@ -108,3 +112,15 @@ def test_invalid_inventory_stops_the_lab_with_a_fix(tmp_path, text):
     (tmp_path / "hardware/office.json").write_text(text)
     with pytest.raises(stackfile.StackError, match=r"hardware/office.json is invalid: .*discover --write"):
         stackfile.read("office", tmp_path).hardware()
+
+
+async def test_doctor_finds_a_machine_that_differs_from_its_record(lab, run, tmp_path, monkeypatch):
+    await lab.in_maintenance("cp", 10, serial="S1", disks=[{"serial": "CP"}])
+    write_project(tmp_path, HEAD + CONTROL_PLANE, lab.network)
+    assert (await asyncio.to_thread(run, "discover", "--write"))[0] == 0
+    inventory = tmp_path / "hardware/office.json"
+    inventory.write_text(inventory.read_text().replace("S1", "S2"))
+    monkeypatch.setattr(hardware, "new_nodes", lambda _: {"cp"})
+    subject = SimpleNamespace(prepared=prepare(read("office", tmp_path), None))
+    (diagnosis,) = await asyncio.to_thread(list, hardware.check_hardware(subject))
+    assert diagnosis.state == "bad" and 'the serial number is "S1", not "S2"' in str(diagnosis)

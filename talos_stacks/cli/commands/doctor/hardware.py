@@ -10,7 +10,9 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit
+from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_markers
+from talos_stacks.project.inventory import InventoryError
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Node
@@ -25,7 +27,10 @@ def check_hardware(subject: CheckTarget) -> Iterator[Diagnosis]:
     prepared = subject.prepared
     if prepared is None or prepared.plan.topology.platform.kind != "bare-metal":
         return
-    results = asyncio.run(_check_all(prepared, new_nodes(prepared)))
+    try:
+        results = asyncio.run(_check_all(prepared, new_nodes(prepared)))
+    except InventoryError as error:
+        results = [[Diagnosis("hardware", "bad", str(error))]]
     yield from (diagnosis for result in results for diagnosis in result)
     if good := results.count([]):
         yield Diagnosis("hardware", "good", f"the disks and links of {plural(good, 'new machine')} fit")
@@ -33,6 +38,7 @@ def check_hardware(subject: CheckTarget) -> Iterator[Diagnosis]:
 
 async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagnosis]]:
     topology, slots = prepared.plan.topology, asyncio.Semaphore(_CONCURRENCY)
+    recorded = RecordedMachines(prepared.file.folder, prepared.file.name, topology)
 
     async def check(node: Node) -> list[Diagnosis] | None:
         async with slots, Client(str(node.address), None, name=node.name, timeout=_TIMEOUT_SECONDS) as client:
@@ -44,6 +50,9 @@ async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagno
             if config is None:
                 return [Diagnosis("hardware", "notice", f"{node.name}: only `up` can check it, with its secrets")]
             try:
+                if other := await recorded.mismatch(client, node):
+                    message = f"{node.name}: expected {other.waiting_for}, but found {other.seen}"
+                    return [Diagnosis("hardware", "bad", message, other.hint)]
                 is_new = node.name in new
                 reinstalls = is_new and bmc_of(node) is not None
                 fit = await check_fit(
