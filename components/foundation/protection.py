@@ -2,7 +2,6 @@
 
 import pulumi
 
-from talos_stacks.pulumi_cli.invocation import is_enabled
 from talos_stacks.pulumi_state import StateResource, tokens
 
 from ..state.saved_plan import is_allowed_by_plan
@@ -26,7 +25,5 @@ def is_protection_pending(resource: StateResource) -> bool:
 
 
 def is_protected(resource: StateResource) -> bool:
-    """Return whether this update must keep a resource with data."""
-    if is_enabled("--ignore-protect", stack=pulumi.get_stack()):
-        return False
+    """Return whether this update must keep a resource with data. ``--ignore-protect`` does not name one."""
     return resource.is_protected or is_protection_pending(resource)

@@ -149,6 +149,8 @@ class ProvisionedNode:
         return [self.component] if self.component else []
 
 
+ChangedKey = tuple[str, object]
+"""A key of a node's entry with its new value, which is ``NOTHING`` for a section or an absent key."""
 SecretInputs = Mapping[str, pulumi.Input[Mapping[str, Any]]]
 """Kubernetes Secrets by ``namespace/name``."""
 OutputsLookup = Callable[[str, str], Mapping[str, Any]]
@@ -222,6 +224,8 @@ class PlatformModule(ABC):
     """Whether the platform chooses the nodes' addresses, so that those in the stack file may change."""
     moves_addresses: ClassVar[bool] = False
     """Whether a running node can take another address by a change of its config."""
+    detaches_volumes: ClassVar[bool] = False
+    """Whether a volume that is a resource of its own can be deleted while its machine stays."""
     uses_cluster_name: ClassVar[bool] = True
     """Whether resources on the platform are named after the cluster."""
     starts_stopped_machines: ClassVar[bool] = False
@@ -273,8 +277,13 @@ class PlatformModule(ABC):
         return ()
 
     @staticmethod
-    def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> Iterable[str]:
-        """Return the names of the nodes whose machines the stack file asks to replace."""
+    def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> Mapping[str, ChangedKey]:
+        """Return why the stack file needs another machine, by the name of each such node."""
+        return {}
+
+    @staticmethod
+    def retired_volumes(node: NodeModel) -> Collection[str]:
+        """Return the names of a node's volumes that have `retire: true`."""
         return ()
 
     @staticmethod

@@ -1,4 +1,4 @@
-"""Keep an update from deleting a VM or a volume that its plan did not list, or that an unfinished import has taken.
+"""Keep an update from deleting a VM or a volume that is guarded, that its plan did not list, or that is being imported.
 
 A program has no hook before a deletion (ADR 61). So a replacement is made to create first, where a hook stops it. And
 Pulumi deletes what the program has not registered only if the program succeeds.
@@ -12,6 +12,7 @@ import pulumi
 from talos_stacks.pulumi_cli.invocation import is_partial_update, option_values
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens, urn_type
 from talos_stacks.pulumi_state.erasures import describe_unconfirmed, has_storage, may_erase, storage_key
+from talos_stacks.pulumi_state.volumes import successor_name
 
 from .replacements import with_sources
 
@@ -19,7 +20,9 @@ from .replacements import with_sources
 class ErasureGuard:
     """Guards the VMs and volumes in the state that the user has not agreed to lose."""
 
-    def __init__(self, state: Sequence[Resource]) -> None:
+    def __init__(self, state: Sequence[Resource], guarded: Sequence[StateResource] = ()) -> None:
+        """``guarded`` has the resources of ``GuardedData``. No confirmation of a plan lets an update delete those."""
+        self._guarded = {item.urn for item in guarded}
         self._state = StateIndex(state)
         self._storage = [item for item in self._state if has_storage(item)]
         self._registered: set[tuple[str, str]] = set()
@@ -63,8 +66,17 @@ class ErasureGuard:
                     f"{_describe(item)} is in the state, but no longer in the stack file; restore its entry, or leave"
                     f" it as it is and remove it from the state with `{command} --stack {pulumi.get_stack()}`"
                 )
+            elif item.exists and item.urn in self._guarded and not self._has_successor(item):
+                yield (
+                    f"{_describe(item)} was not deleted, because it may hold data; restore its entry in the stack file,"
+                    " and to delete the node with its volumes, set `retire: true` there"
+                )
             elif not may_erase(storage_key(item)):
                 yield describe_unconfirmed(_describe(item), "deleted")
+
+    def _has_successor(self, resource: StateResource) -> bool:
+        """A new Scaleway Instance gets the next generation of its volume for /var."""
+        return resource.is_volume and (resource.type, successor_name(resource)) in self._registered
 
     async def _reject_replacement(self, args: pulumi.ResourceHookArgs) -> None:
         raise pulumi.RunError(describe_unconfirmed(_describe(self._unconfirmed[args.type, args.name]), "replaced"))

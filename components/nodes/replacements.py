@@ -48,6 +48,10 @@ class ReplacementGuard:
                 guarded = (item for item in own if item.urn not in allowed and not item.creation_error)
                 self._nodes |= {_key(item): name for item in guarded}
             self._machine_urns.update(urns)
+        for volume in live.values():  # It keeps its data while its machine is replaced or missing.
+            is_used = volume.is_volume and volume.node_name in memberships and not volume.creation_error
+            if is_used and not is_replacement_requested(volume, targets):
+                self._nodes[_key(volume)] = volume.node_name
         self.rejoining = {
             name
             for name, item in memberships.items()
@@ -80,7 +84,8 @@ class ReplacementGuard:
         if resource.urn not in self._machine_urns:
             command = f"talos-stacks up --replace {shlex.quote(resource.urn)}"
         hint = f"undo that and run `talos-stacks up --refresh`, or accept it with `{command}` ({_MANUAL})"
-        if resource.is_volume and resource.urn in self._machines[node].input_sources:  # It cannot be detached.
+        machine = self._machines.get(node)
+        if resource.is_volume and machine and resource.urn in machine.input_sources:  # It cannot be detached.
             hint = (
                 "undo that and run `talos-stacks up --refresh`, or retire the node and add it again, which erases it"
                 f" and all its volumes ({_MANUAL})"

@@ -15,7 +15,7 @@ def volume_generations(state: StateIndex) -> dict[str, list[StateResource]]:
     """Return the volumes by their names on the platform, oldest first."""
     generations: dict[str, list[StateResource]] = {}
     for volume in sorted(state.recorded("Volume").values(), key=_generation):
-        generations.setdefault(_base_name(volume), []).append(volume)
+        generations.setdefault(platform_name(volume), []).append(volume)
     return generations
 
 
@@ -31,10 +31,19 @@ def current_volumes(state: StateIndex) -> dict[str, StateResource]:
 
 def successor_name(volume: StateResource) -> str:
     """Return the Pulumi name of a volume's next generation."""
-    return f"{_base_name(volume)}{_SEPARATOR}{_generation(volume) + 1}"
+    return f"{platform_name(volume)}{_SEPARATOR}{_generation(volume) + 1}"
 
 
-def _base_name(volume: StateResource) -> str:
+def is_attached(volume: StateResource, state: StateIndex) -> bool:
+    """Return whether the state says that a node's volume is attached to its VM."""
+    server = state.recorded(tokens.SCALEWAY_SERVER).get(volume.node_name)
+    if server:
+        return volume.id in (server.output("additionalVolumeIds") or ())
+    return volume.name in state.recorded("VolumeAttach")
+
+
+def platform_name(volume: StateResource) -> str:
+    """Return a volume's name without its generation."""
     return volume.name.partition(_SEPARATOR)[0]
 
 

@@ -9,7 +9,9 @@ from typing import Any
 
 import yaml
 
+from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.topology.schema import stack_schema
+from tests.checkout import ROOT
 from tests.versions import DEFAULT, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT
 
 _CASES_FILE = yaml.safe_load(Path(__file__).with_name("key_changes.yaml").read_text())
@@ -20,6 +22,7 @@ _CASES_FILE["edits"] |= {
     "versions.contract": PREVIOUS_CONTRACT,
 }
 _SCHEMA = stack_schema()
+Location = tuple[str | int, ...]
 
 
 def section(kind: str, part: str) -> dict[str, Any]:
@@ -63,3 +66,50 @@ def keys_of(schema: Any, parents: tuple[str, ...] = ()) -> Iterator[str]:
 @cache
 def keys(kind: str) -> frozenset[str]:
     return frozenset(keys_of(_SCHEMA["$defs"][kind]))
+
+
+def locations(kind: str) -> dict[str, Location]:
+    """Return the location of each key in the cluster. If a key occurs several times, the last one wins."""
+    result: dict[str, Location] = {}
+
+    def visit(value: Any, key: str, location: Location) -> None:
+        if key in keys(kind):
+            result[key] = location
+        elif isinstance(value, list):
+            for index, child in enumerate(value):
+                visit(child, f"{key}.*", (*location, index))
+        elif isinstance(value, dict):
+            for name, child in value.items():
+                inner = f"{key}.{name}".lstrip(".")
+                is_schema_key = any(f"{child}.".startswith(f"{inner}.") for child in keys(kind))
+                visit(child, inner if is_schema_key else f"{key}.*", (*location, name))
+
+    visit(stack(kind), "", ())
+    return result
+
+
+def edited(kind: str, key: str) -> Any:
+    """Return the cluster with one key changed."""
+    cluster = stack(kind)
+    if key in section(kind, "instead"):
+        return cluster | section(kind, "instead")[key]
+    *parents, last = locations(kind)[key]
+    container = cluster
+    for step in parents:
+        container = container[step]
+    container.pop(_CASES_FILE["without"].get(key), None)
+    if key in section(kind, "edits"):
+        container[last] = section(kind, "edits")[key]
+    elif isinstance(container[last], bool):
+        container[last] = not container[last]
+    elif isinstance(container[last], int):
+        container[last] += 1
+    elif isinstance(container[last], list) and len(container[last]) > 1:
+        container[last].pop()
+    else:
+        del container[last]
+    return cluster
+
+
+def planned(cluster: Any) -> Plan:
+    return make_plan(cluster, patches=ROOT / "patches")

@@ -172,7 +172,7 @@ platforms:
     worker:
       availabilityZone: az2
       bootVolume: {size: 40, type: ssd}
-      volumes: {local: {size: 100, type: ssd, availabilityZone: nova, filesystem: ext4}}
+      volumes: {local: {size: 100, type: ssd, availabilityZone: nova, filesystem: ext4, retire: false}}
       port: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c14
       otherLinks: *links
     instead:

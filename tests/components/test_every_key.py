@@ -16,65 +16,17 @@ from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes import PLATFORMS
 
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig import Plan, PlanError
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
-from tests.components.changes.support import PARENT, ROOT, deployed_resources
-from tests.components.every_key import _CASES_FILE, keys, section, stack
+from tests.components.changes.support import PARENT, deployed_resources
+from tests.components.every_key import _CASES_FILE, edited, keys, locations, planned, section, stack
 from tests.components.mocked import requests
 
 pytestmark = pytest.mark.slow
 
 SILENT: Mapping[str, str] = _CASES_FILE["silent"]
 """The keys whose change has no effect and produces no message, each with the reason."""
-Location = tuple[str | int, ...]
-
-
-def locations(kind: str) -> dict[str, Location]:
-    """Return the location of each key in the cluster. If a key occurs several times, the last one wins."""
-    result: dict[str, Location] = {}
-
-    def visit(value: Any, key: str, location: Location) -> None:
-        if key in keys(kind):
-            result[key] = location
-        elif isinstance(value, list):
-            for index, child in enumerate(value):
-                visit(child, f"{key}.*", (*location, index))
-        elif isinstance(value, dict):
-            for name, child in value.items():
-                inner = f"{key}.{name}".lstrip(".")
-                is_schema_key = any(f"{child}.".startswith(f"{inner}.") for child in keys(kind))
-                visit(child, inner if is_schema_key else f"{key}.*", (*location, name))
-
-    visit(stack(kind), "", ())
-    return result
-
-
-def edited(kind: str, key: str) -> Any:
-    """Return the cluster with one key changed."""
-    cluster = stack(kind)
-    if key in section(kind, "instead"):
-        return cluster | section(kind, "instead")[key]
-    *parents, last = locations(kind)[key]
-    container = cluster
-    for step in parents:
-        container = container[step]
-    container.pop(_CASES_FILE["without"].get(key), None)
-    if key in section(kind, "edits"):
-        container[last] = section(kind, "edits")[key]
-    elif isinstance(container[last], bool):
-        container[last] = not container[last]
-    elif isinstance(container[last], int):
-        container[last] += 1
-    elif isinstance(container[last], list) and len(container[last]) > 1:
-        container[last].pop()
-    else:
-        del container[last]
-    return cluster
-
-
-def planned(cluster: Any) -> Plan:
-    return make_plan(cluster, patches=ROOT / "patches")
 
 
 @cache

@@ -137,7 +137,7 @@ def test_state_of_an_earlier_release_counts_as_protected(state, monkeypatch):
     state["Namespace", "registry"] |= {"protect": False, "replacementTrigger": None}
     assert_rejected("without this change, and then `.*pulumi state unprotect", registry=None)
     monkeypatch.setenv("PULUMI_OPTION_IGNORE_PROTECT", "true")
-    assert ("Namespace", "registry") not in preview(registry=None)
+    assert_rejected("would erase the registry", registry=None)
 
 
 def test_unprotected_data_is_erased_only_if_the_plan_listed_it(state, monkeypatch):

@@ -219,7 +219,10 @@ def test_load_balancer_moves_to_a_new_address(stack: Deployment) -> None:
 @pytest.mark.parametrize(
     ("changed", "error"),
     [
-        (cluster(volumes={"data": {"size": 50}, "journal": {"size": 60}}), "small-worker-logs would be deleted"),
+        (
+            cluster(volumes={"data": {"size": 50}, "journal": {"size": 60}}),
+            "has no entry for the volume logs of small-worker",
+        ),
         (cluster({"project": ID}), r"platform.project: \S+ would delete every Instance and volume"),
         (cluster({"vpc": ID}), r"platform.vpc: \S+ would take the Instances out of their private network"),
         (

@@ -114,7 +114,7 @@ def test_preview_reports_reboot_and_replacement_and_rejects_volume_loss(
     output = staging.pulumi("preview", "--non-interactive", fails=True)
     node.update(before)
     staging.save()
-    assert "cannot remove a volume from staging-system-01 while Talos has it mounted" in output
+    assert "has no entry for the volume ephemeral of staging-system-01" in output
 
 
 def test_foundation_cannot_be_destroyed_while_a_cluster_uses_it(staging: Rehearsal) -> None:

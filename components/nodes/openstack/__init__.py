@@ -5,7 +5,7 @@ from typing import ClassVar
 from talos_stacks.topology.platforms.openstack import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
-from .changes import check_changes, replaced_nodes
+from .changes import check_changes, replaced_nodes, retired_volumes
 from .identity import identify
 from .node import Node
 from .platform import Platform
@@ -26,6 +26,7 @@ class OpenStack(PlatformModule):
         ),
     )
     reboots = PLATFORM.reboots
+    detaches_volumes = True
     disks = staticmethod(disks)
     environment = staticmethod(environment)
     lifecycle_secrets = staticmethod(lifecycle_secrets)
@@ -33,6 +34,7 @@ class OpenStack(PlatformModule):
     read_security_groups = staticmethod(read_security_groups)
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
+    retired_volumes = staticmethod(retired_volumes)
     identify = staticmethod(identify)
     lost_devices = staticmethod(Platform.lost_devices)
     is_running = staticmethod(Platform.is_running)

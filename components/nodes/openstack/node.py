@@ -50,7 +50,7 @@ class Node(NodeComponent):
         self._settings = settings_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=self._platform.provider)
         port = self._port()
-        volumes = {key: self._volume(key) for key in self._node.volumes}
+        volumes = {key: self._volume(key) for key in self._node.kept_volumes}
         server = self._server(port, [volume for key, volume in volumes.items() if self._is_growing(key)])
         # Volume attachments count as part of the machine, so they are deleted only after the node is drained.
         resources = (server, *self._attachments(server, volumes))

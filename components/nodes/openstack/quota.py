@@ -51,7 +51,7 @@ class QuotaCheck:
     def _data_volume_growth(self) -> Counter[str]:
         growth = Counter[str]()
         for node in (server.node for server in self._servers):
-            for name, volume in node.volumes.items():
+            for name, volume in node.kept_volumes.items():
                 size = int(self._resources.value("Volume", f"{node.name}-{name}", "outputs", "size") or 0)
                 growth += Counter() if volume.adopt else _volume(volume.size) - _volume(size)
         return growth

@@ -17,6 +17,6 @@ def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[Resi
         location = topology.place_of(node) if server_of(node).boot_volume else ("platform",)
         extended = int((server.get("metadata") or {}).get(EXTENDED_SIZE) or 0)
         yield ResizableDisk((*location, "bootVolume", "size"), boot.size, max(created, extended))
-    for name, volume in server_of(node).volumes.items():
+    for name, volume in server_of(node).kept_volumes.items():
         current_size = known("Volume", f"{node.name}-{name}").get("size")
         yield ResizableDisk((*topology.place_of(node), "volumes", name, "size"), volume.size, current_size, f"u-{name}")

@@ -62,8 +62,8 @@ def _check_ephemeral(topology: Topology, state: Sequence[Resource]) -> Iterator[
             if disk.get("serial") == EPHEMERAL:
                 message = f"is missing, but /var of {node.name} is on its disk {disk['interface']}"
                 hint = (
-                    "restore the key, or also give the node a new vmId, which replaces the VM and erases all its disks"
-                    " (docs/how-to/nodes.md#replace-a-machine)"
+                    f"restore the key, or also give the node a new vmId and run `talos-stacks replace {node.name}`,"
+                    " which erases all its disks (docs/how-to/nodes.md#replace-a-machine)"
                 )
                 yield Finding.at((*topology.place_of(node), "ephemeral"), NOTHING, message, hint)
 

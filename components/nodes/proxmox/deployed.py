@@ -9,6 +9,7 @@ from talos_stacks.machinery.values import get
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, Topology
 
+from ..base import ChangedKey
 from .disk_tags import owned_disks
 from .provider import vm_of
 
@@ -93,9 +94,12 @@ def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:
     return vms
 
 
-def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> list[str]:
-    """Return the names of the nodes whose VMs the stack file asks to replace."""
+def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> dict[str, ChangedKey]:
+    """Return why the stack file needs another VM, by the name of each such node."""
     vms = deployed_vms(state)
-    return [
-        node.name for node in map(vm_of, topology.nodes) if node.name in vms and vms[node.name].is_replaced_by(node)
-    ]
+    causes: dict[str, ChangedKey] = {}
+    for node in map(vm_of, topology.nodes):
+        if (vm := vms.get(node.name)) and vm.is_replaced_by(node):
+            keeps_id = node.desired_vm_id(vm.vm_id) == vm.vm_id
+            causes[node.name] = ("bios", node.bios) if keeps_id else ("vmId", node.vm_id)
+    return causes

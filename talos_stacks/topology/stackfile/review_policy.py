@@ -57,7 +57,9 @@ _NODE = _keys(
     pci=_keys("mapping device pcie rombar xvga"),
     networkDevices=_keys("bridge vlan mac"),
     volumes={
-        ANY_NAME: _keys("slot size type iops availabilityZone filesystem cache", reuse="datastore", review="adopt")
+        ANY_NAME: _keys(
+            "slot size type iops availabilityZone filesystem cache retire", reuse="datastore", review="adopt"
+        )
     },
     bootVolume=_SYSTEM_VOLUME,
     rootVolume=_SYSTEM_VOLUME,

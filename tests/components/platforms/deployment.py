@@ -4,6 +4,7 @@ import copy
 import os
 import shutil
 from collections.abc import Collection
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, patch
@@ -12,7 +13,7 @@ import pulumi
 from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.state.disk_gaps import remove_disk_gaps
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import PreviousState, StateReader
 
 from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.pulumi_state import resource_kind, resource_name
@@ -27,7 +28,7 @@ from tests.simulator.proxmox_api import proxmox_api
 
 
 class Deployment:
-    """One stack on a site. The program sees its machines and disks in the state, but no configured node.
+    """One stack on a site. The program sees its machines and disks in the state, but by default no configured node.
 
     The program and its hooks raise ``pulumi.RunError``, and a provider raises ``StepError``.
     """
@@ -40,6 +41,8 @@ class Deployment:
         self.plugin = LocalPlugin(site.provider())
         self.reports: dict[str, MachineReport] = {}
         """What nodes report instead of the machine that they should run on, by name."""
+        self.applied: list[Resource] = []
+        """What the program sees of the configured nodes. Only a preview can have any, as it contacts no node."""
         self.build_image = AsyncMock()
         """What the program calls in place of ``ImageFactory.build``."""
 
@@ -100,6 +103,7 @@ class Deployment:
             cloud_api(self.site),
             patch.object(ImageFactory, "build", self.build_image),
             patch.object(PreviousState, "resources", previous),
+            patch.object(StateReader, "resources", self.applied) if self.applied else nullcontext(),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
             patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),
         ):

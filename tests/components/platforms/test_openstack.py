@@ -205,7 +205,6 @@ def test_added_and_reordered_volumes_leave_the_others_alone(stack: Deployment) -
         ),
         (cluster(port=PORT), f"nodes[1].port: {PORT} is not a port of this project"),
         (cluster(availabilityZone="az2"), "which would stay in az1 while small-worker moves to az2"),
-        (cluster(volumes={"db": {"size": 100}}), "while data of small-worker would be deleted with all data"),
         (cluster(platform(region="RegionTwo")), "RegionTwo is not the region of the servers (RegionOne)"),
         (cluster(existing_network()), "would delete the network that this stack has created"),
         (
@@ -213,7 +212,7 @@ def test_added_and_reordered_volumes_leave_the_others_alone(stack: Deployment) -
             "10.30.0.0/23 is not the range of the servers' subnet (10.30.0.0/24)",
         ),
     ],
-    ids=["flavor", "no disk", "zone", "port", "volume zone", "volume name", "region", "network", "subnet"],
+    ids=["flavor", "no disk", "zone", "port", "volume zone", "region", "network", "subnet"],
 )
 def test_impossible_change_is_rejected_before_any_step(stack: Deployment, changed: Any, error: str) -> None:
     before = stack.site.path.read_text()

@@ -98,6 +98,6 @@ def test_node_gets_a_smaller_disk_by_retiring(stack):
 
 def test_node_loses_its_disk_for_var_with_a_new_vm_id(stack):
     stack.up(cluster(vmId=500, ephemeral={"size": 50}))
-    assert "also give the node a new vmId, which replaces the VM and erases" in error_of(stack, cluster(vmId=500))
-    stack.up(cluster(vmId=501))
+    assert "also give the node a new vmId and run `talos-stacks replace" in error_of(stack, cluster(vmId=500))
+    stack.up(cluster(vmId=501), [stack.resource("VmLegacy", "small-worker")["urn"]])
     assert set(vms(stack)) == {"111", "501"} and len(vms(stack)["501"]["has"]["disks"]) == 3

@@ -29,7 +29,7 @@ config:
       availabilityZone: az2
       bootVolume: {size: 40, type: ssd}
       volumes:
-        data: {size: 100, type: ssd, availabilityZone: nova, filesystem: ext4}
+        data: {size: 100, type: ssd, availabilityZone: nova, filesystem: ext4, retire: false}
         logs: {size: 20}
     endpoint: https://k8s.example.net:6443
     apiServer:

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.types import Integer, OpenStackId, Text
+from talos_stacks.topology.types import Flag, Integer, OpenStackId, Text
 from talos_stacks.topology.volume import VolumeName
 
 MIN_DISK_GIB = 10
@@ -35,6 +35,8 @@ class DataVolume(Model):
     """The filesystem to format the volume with."""
     adopt: Annotated[OpenStackId | None, Exclusive("volume")] = None
     """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
+    retire: Flag = False
+    """Delete the volume with its data. Remove the entry after that update."""
 
 
 class OpenStackNode(Node):
@@ -47,12 +49,17 @@ class OpenStackNode(Node):
     boot_volume: BootVolume | None = None
     """The volume that the server boots from. Defaults to `platform.bootVolume`."""
     volumes: dict[VolumeName, DataVolume] = Field(default_factory=dict)
-    """The node's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
+    """The node's data volumes by name. They are kept when the server is replaced."""
     adopt: Annotated[OpenStackId | None, Exclusive("server")] = None
     """The ID of an existing server to import into the stack unchanged; requires `port`. Remove this key after the
     import."""
     port: Annotated[OpenStackId | None, Exclusive("port")] = None
     """The ID of an existing port with the node's address, such as a previous server's. By default, one is created."""
+
+    @property
+    def kept_volumes(self) -> dict[str, DataVolume]:
+        """The volumes that are not retired."""
+        return {name: volume for name, volume in self.volumes.items() if not volume.retire}
 
     @property
     def is_vm(self) -> bool:

@@ -46,7 +46,7 @@ def check_adopted_servers(topology: Topology) -> Iterator[Finding]:
         if node.adopt and node.port is None:
             hint = "set it to the port that `openstack port list --server ID` shows"
             yield Finding.at(("nodes", index, "port"), NOTHING, f"is required to adopt {node.name}", hint)
-        for name, volume in node.volumes.items():
+        for name, volume in node.kept_volumes.items():
             if node.adopt and volume.adopt is None:
                 message = f"is required to adopt {node.name} unchanged, or a new volume would be attached"
                 hint = "set the existing volume's ID (`openstack server volume list ID`), or add the volume later"
@@ -266,7 +266,7 @@ def import_obstacles(topology: Topology) -> Iterator[Finding]:
             lookups[*location, "adopt"] = f"the ID from `openstack server show {node.name}`"
         if not node.port:
             lookups[*location, "port"] = f"the ID from `openstack port list --server {node.name}`"
-        for key in (key for key, volume in node.volumes.items() if not volume.adopt):
+        for key in (key for key, volume in node.kept_volumes.items() if not volume.adopt):
             lookups[*location, "volumes", key, "adopt"] = f"the ID from `openstack volume show {node.name}-{key}`"
     yield from missing_ids(lookups)
     if settings.load_balancer or settings.load_balancer_pool:

@@ -196,7 +196,7 @@ class OpenStackSettings(Platform):
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return a server's volumes by name."""
-        volumes = node.volumes if isinstance(node, OpenStackNode) else {}
+        volumes = node.kept_volumes if isinstance(node, OpenStackNode) else {}
         return {
             name: LocalVolume.filling(SizedDisk(volume.size), volume.size, name, volume.filesystem)
             for name, volume in volumes.items()

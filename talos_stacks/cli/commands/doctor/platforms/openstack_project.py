@@ -40,7 +40,7 @@ class Project:
         yield from ((0, boot) for node in self.new_nodes if (boot := self.settings.boot_volume_of(node)))
         deployed = self.deployed("Volume")
         for node in self.nodes:
-            for name, volume in node.volumes.items():
+            for name, volume in node.kept_volumes.items():
                 current = int(deployed.get(f"{node.name}-{name}", {}).get("size", 0))
                 if not volume.adopt and volume.size > current:
                     yield current, volume
