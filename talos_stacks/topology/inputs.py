@@ -332,6 +332,8 @@ class DataVolumeArgs:
     """The filesystem to format the volume with."""
     adopt: str | None = None
     """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
+    retire: bool | None = None
+    """Delete the volume with its data. Remove the entry after that update."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -683,7 +685,7 @@ class OpenStackNodeArgs(_NodeArgs):
     boot_volume: BootVolumeArgs | None = field(default=None, metadata={"key": "bootVolume"})
     """The volume that the server boots from. Defaults to `platform.bootVolume`."""
     volumes: Mapping[str, DataVolumeArgs] | None = None
-    """The node's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
+    """The node's data volumes by name. They are kept when the server is replaced."""
     adopt: str | None = None
     """The ID of an existing server to import into the stack unchanged; requires `port`. Remove this key after the
     import."""
@@ -896,7 +898,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     host: str | None = None
     """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] | None = None
-    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
+    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). A change needs `talos-stacks replace`."""
     cpu: str | None = None
     """The VM's CPU type. Defaults to `platform.cpu`."""
     scsi_controller: Literal["virtio-scsi-single", "virtio-scsi-pci"] | None = field(

@@ -139,14 +139,14 @@ platforms:
       networkDevices: [{bridge: vmbr1, vlan: 40, mac: BC:24:11:00:00:02}]
       pci: [{mapping: gpu0, device: hostpci1, pcie: true, rombar: true, xvga: false}]
       mac: BC:24:11:00:00:01
-      volumes: {local: {slot: 1, size: 100, datastore: nvme, filesystem: ext4, cache: none}}
+      volumes: {local: {slot: 1, size: 100, datastore: local-lvm, filesystem: ext4, cache: none}}
       datastore: local-zfs
       bridge: vmbr2
       vlan: 30
       diskCache: writethrough
       onBoot: false
       smbiosSerial: false
-      ephemeral: {slot: 5, size: 50, datastore: nvme, cache: unsafe}
+      ephemeral: {slot: 5, size: 50, datastore: local-lvm, cache: unsafe}
   openstack:
     platform:
       <<: &openstack

@@ -16,6 +16,7 @@ from talos_stacks.components.state.disk_gaps import remove_disk_gaps
 from talos_stacks.components.state.previous import PreviousState, StateReader
 
 from talos_stacks.clients.image_factory import ImageFactory
+from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.simulator.fake_providers.proxmoxve.hosts import is_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
@@ -101,6 +102,7 @@ class Deployment:
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),
             proxmox_api(self.site.path, cluster, self.site.machines),
             cloud_api(self.site),
+            patch.object(direct_route, "_probe", AsyncMock(return_value=direct_route.PortState.OPEN)),
             patch.object(ImageFactory, "build", self.build_image),
             patch.object(PreviousState, "resources", previous),
             patch.object(StateReader, "resources", self.applied) if self.applied else nullcontext(),

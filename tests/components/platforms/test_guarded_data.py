@@ -180,6 +180,8 @@ def test_provider_cannot_replace_a_volume_along_with_its_server(running, monkeyp
 
 NEEDS_NO_PLATFORM = ("backup", "bootstrap", "imported", "remoteAccess", "secrets")
 """The sections that read files or connect to other hosts, and that no resource of a platform depends on."""
+ONLY_IN_CONFIG = re.compile(r"\b(data|kubelet|manifests|oidc|otherLinks|proxy|registryMirrors|rollout)\.")
+"""The sections whose single keys reach only the nodes. Each is still removed as a whole."""
 
 
 def deployable(topology):
@@ -209,7 +211,7 @@ def distinct_edits():
     for kind in KINDS:
         seen = [deployable(every_key.stack(kind))]
         for name, topology in edits_of(kind):
-            if deployable(topology) not in seen:
+            if not ONLY_IN_CONFIG.search(name) and deployable(topology) not in seen:
                 seen.append(deployable(topology))
                 yield pytest.param(kind, seen[-1], id=f"{kind}: {name}")
 
