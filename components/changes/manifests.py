@@ -8,7 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos.manifests import dropped_objects, named_objects
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.manifests.spec import ADDED, REMOVED, UNLISTED, changes, released_control_planes
+from talos_stacks.lifecycle.manifests.spec import ADDED, DATA_KINDS, REMOVED, UNLISTED, changes, released_control_planes
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key
 from talos_stacks.releases.talos_features import has_manifest_inventory
 from talos_stacks.releases.versions import parse_tag
@@ -17,8 +17,7 @@ _FIRST_SYNC = (
     "the bootstrap manifests are synced to this cluster for the first time: changes that Talos never applied are"
     " applied now, and manual changes to objects that Talos created may be reverted"
 )
-_PRUNED = "deleted from Kubernetes, unless another manager has taken it over"
-_WORKLOADS = ("CronJob", "DaemonSet", "Deployment", "Pod", "ReplicaSet", "StatefulSet")
+_PRUNED = "deleted from Kubernetes, unless it holds data or another manager has taken it over"
 _ORPHANED = "Talos before 1.13 kept no inventory, so this stays in Kubernetes"
 
 
@@ -92,11 +91,6 @@ async def _report(args: pulumi.ResourceHookArgs, held: Sequence[str] = ()) -> No
     }
     for line in _describe_changes(old["manifests"], new.get("manifests") or {}, outcome, hidden):
         pulumi.log.info(line)
-    if has_inventory and (stopped := list(_deleted_workloads(old["manifests"], new.get("manifests") or {}))):
-        pulumi.log.warn(
-            f"the update deletes {join_names(stopped, limit=8)}, so their pods stop, whatever their disruption budgets;"
-            " to keep the objects of a chart or folder, list it in manifests.bootstrapOnly"
-        )
     kept = {secret_key(item) for objects in released.values() for item in objects if item["kind"] == "Secret"}
     for name in sorted(old_secrets - secrets - kept):
         pulumi.log.info(f"Secret {name}: removed; {_PRUNED} or a manifest has it")
@@ -119,17 +113,6 @@ def _may_prune(old: Mapping[str, Any], new: Mapping[str, Any], outputs: Mapping[
     return old.get("settings") != new.get("settings")
 
 
-def _deleted_workloads(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the workloads that no manifest has anymore. The state does not have the objects of a secret or a URL."""
-    remaining = [item for text in new.values() for item in named_objects(str(text))]
-    for manifest, change in changes(old, new).items():
-        objects = named_objects(str(old.get(manifest, "")))
-        if change == REMOVED and not objects:
-            yield f"any workloads of manifest {manifest}"
-        elif change == REMOVED or named_objects(str(new[manifest])):
-            yield from dropped_objects([item for item in objects if item.get("kind") in _WORKLOADS], remaining)
-
-
 def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: str, hidden: str) -> Iterator[str]:
     """Yield a line per changed manifest. ``outcome`` describes what happens to objects that are dropped.
 
@@ -138,7 +121,10 @@ def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: s
     remaining = [item for text in new.values() for item in named_objects(str(text))]
     for manifest, change in changes(old, new).items():
         objects = named_objects(str(old.get(manifest, "")))
-        dropped = dropped_objects(objects, remaining)
+        data = dropped_objects([item for item in objects if item.get("kind") in DATA_KINDS], remaining)
+        dropped = [name for name in dropped_objects(objects, remaining) if name not in data]
         if change == REMOVED and not objects:
             dropped = [hidden]
         yield f"manifest {manifest}: {change}{f'; {outcome}: ' if dropped else ''}{', '.join(dropped)}"
+        if data:
+            yield f"manifest {manifest}: stays in Kubernetes with its data: {', '.join(data)}"

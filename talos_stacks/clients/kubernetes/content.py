@@ -15,7 +15,7 @@ _TRANSIENT_KINDS = frozenset(("Endpoints", "Event", "Lease", "PodMetrics"))
 async def find_contained_object(client: Client, parent: Object) -> str:
     """Name one object that would be deleted together with ``parent``, or return an empty string.
 
-    Objects that have an owner, or that are already being deleted, are ignored.
+    Objects that are already being deleted are ignored, and so are those that have an owner, except for claims.
     """
     match parent["kind"]:
         case "Namespace":
@@ -52,4 +52,5 @@ async def _custom_resource_lists(definition: Object) -> AsyncIterator[tuple[str,
 
 def _is_user_object(kind: str, metadata: Mapping[str, Any]) -> bool:
     is_builtin = (kind, metadata["name"]) in _CREATED_BY_KUBERNETES
-    return not (is_builtin or metadata.get("ownerReferences") or metadata.get("deletionTimestamp"))
+    is_derived = metadata.get("ownerReferences") and kind != "PersistentVolumeClaim"
+    return not (is_builtin or is_derived or metadata.get("deletionTimestamp"))

@@ -4,13 +4,16 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, managers
+from talos_stacks.clients.kubernetes.claims import find_claim_owners
 from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
+from talos_stacks.lifecycle.manifests.spec import DATA_KINDS
 
 _LAST = {"CustomResourceDefinition": 1, "Namespace": 2}
 """The deletion order: kinds that contain other objects come last."""
+_DELETE_BY_HAND = "to erase the data, delete the object with kubectl"
 
 
 @dataclass
@@ -37,6 +40,7 @@ class Pruner:
         self._client = client
         self._objects = objects
         self._desired = frozenset(desired)
+        self._claim_owners: dict[str, str] | None = None
 
     async def dry_run(self) -> list[Reference]:
         """Return the objects that `run` would delete."""
@@ -98,5 +102,11 @@ class Pruner:
         annotations = live["metadata"].get("annotations") or {}
         if annotations.get("helm.sh/resource-policy") == "keep":
             return "its chart asks for that with helm.sh/resource-policy"
+        if live["kind"] in DATA_KINDS:
+            return f"it holds data; {_DELETE_BY_HAND}"
+        if self._claim_owners is None:
+            self._claim_owners = await find_claim_owners(self._objects)
+        if claim := self._claim_owners.get(live["metadata"]["uid"]):
+            return f"it owns the claim {claim}, which would be deleted too; {_DELETE_BY_HAND}"
         inside = await find_contained_object(self._client, live)
         return f"it contains {inside}, which would be deleted too" if inside else ""

@@ -19,6 +19,8 @@ HIDDEN = "(secret "
 """The start of the key that stands for a manifest whose name is a secret."""
 HELD = "held"
 """The property with the held nodes."""
+DATA_KINDS = frozenset({"PersistentVolume", "PersistentVolumeClaim", "VolumeSnapshot", "VolumeSnapshotContent"})
+"""The kinds that are never pruned, because their deletion can make a storage driver delete data."""
 
 
 @dataclass(frozen=True)

@@ -16,8 +16,9 @@ from talos_stacks.clients.kubernetes import Client
 Json = dict[str, Any]
 URL = "https://127.0.0.1:6443"
 KINDS = {
-    "/api/v1": {"ConfigMap": True, "Namespace": False, "Node": False, "Pod": True, "Secret": True},
-    "/apis/apps/v1": {"DaemonSet": True, "Deployment": True},
+    "/api/v1": {"ConfigMap": True, "Namespace": False, "Node": False, "Pod": True, "Secret": True}
+    | {"PersistentVolume": False, "PersistentVolumeClaim": True},
+    "/apis/apps/v1": {"DaemonSet": True, "Deployment": True, "StatefulSet": True},
     "/apis/apiextensions.k8s.io/v1": {"CustomResourceDefinition": False},
     "/apis/rbac.authorization.k8s.io/v1": {
         "ClusterRole": False,

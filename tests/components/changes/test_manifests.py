@@ -29,7 +29,7 @@ async def test_preview_lists_changed_manifests_and_pruned_objects(logged):
     await report(
         old, {"a": CONFIG_MAP, "d": CONFIG_MAP}, drift=pulumi.Output.secret({"Secret x/y": "is in no manifest"})
     )
-    pruned = "; deleted from Kubernetes, unless another manager has taken it over: "
+    pruned = "; deleted from Kubernetes, unless it holds data or another manager has taken it over: "
     assert logged == [
         f"manifest a: changed{pruned}ConfigMap more",
         f"manifest b: removed{pruned}ConfigMap b",
@@ -39,17 +39,12 @@ async def test_preview_lists_changed_manifests_and_pruned_objects(logged):
     ]
 
 
-async def test_deleted_workloads_get_a_warning(logged, monkeypatch):
-    warnings = []
-    monkeypatch.setattr("pulumi.log.warn", warnings.append)
-    workload = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web, namespace: shop}\n"
-    await report({"a": workload, "b": CONFIG_MAP}, {"moved": workload})
-    await report({"a": workload}, {"a": "digest"})
-    await report({"a": workload}, {}, old_talos="v1.12.4")
-    assert warnings == []
-    await report({"a": f"{workload}---\n{CONFIG_MAP}", "b": "digest"}, {"a": CONFIG_MAP})
-    (warning,) = warnings
-    assert warning.startswith("the update deletes Deployment shop/web and any workloads of manifest b, so their pods")
+async def test_preview_names_the_claims_that_stay(logged):
+    claim = "apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {name: orders, namespace: shop}\n"
+    await report({"a": f"{claim}---\n{CONFIG_MAP}"}, {})
+    deleted, kept = logged
+    assert deleted.endswith(": ConfigMap hello")
+    assert kept == "manifest a: stays in Kubernetes with its data: PersistentVolumeClaim shop/orders"
 
 
 async def test_handover_is_not_reported_as_a_deletion(logged):

@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.manifests.spec import changed, failures
 from talos_stacks.lifecycle.unknown import UNKNOWN
 from tests.clients.kubernetes.store import Json, Store
 
+CLAIM = "/api/v1/namespaces/web/persistentvolumeclaims/orders"
 MAPS = "/api/v1/namespaces/default/configmaps"
 WEB = "/apis/apps/v1/namespaces/default/deployments/web"
 INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{inventory.NAME}"
@@ -178,6 +179,38 @@ async def test_taken_over_objects_leave_inventory_but_are_not_deleted() -> None:
         "ConfigMap default/theirs": "kustomize-controller took it over",
         "Namespace web": "it contains ConfigMap precious, which would be deleted too",
     }
+
+
+def owned_by(kind: str, path: str) -> dict[str, object]:
+    owner = {"apiVersion": "v1" if kind == "Pod" else "apps/v1", "kind": kind, "name": path.rpartition("/")[2]}
+    return {"namespace": "web", "ownerReferences": [owner | {"uid": path}]}
+
+
+async def test_claims_and_volumes_are_kept_and_named() -> None:
+    store = Store()
+    store.put(CLAIM, "PersistentVolumeClaim", "talos", metadata={"namespace": "web"})
+    store.put("/api/v1/persistentvolumes/disk", "PersistentVolume", "talos")
+    store.put("/api/v1/namespaces/web", "Namespace", "talos")
+    result = await pruned(store, "web_orders__PersistentVolumeClaim", "_disk__PersistentVolume", "_web__Namespace")
+    assert result.deleted == [] and store.objects[INVENTORY]["data"] == {}
+    assert {name: reason.partition(";")[0] for name, reason in by_name(result.kept).items()} == {
+        "PersistentVolume disk": "it holds data",
+        "PersistentVolumeClaim web/orders": "it holds data",
+        "Namespace web": "it contains PersistentVolumeClaim orders, which would be deleted too",
+    }
+
+
+@pytest.mark.parametrize("owner", ["StatefulSet", "Pod"])
+async def test_object_is_kept_if_a_lasting_claim_would_be_deleted_with_it(owner: str) -> None:
+    store, top = Store(), "/apis/apps/v1/namespaces/web/deployments/shop"
+    between = "/api/v1/namespaces/web/pods/db" if owner == "Pod" else "/apis/apps/v1/namespaces/web/statefulsets/db"
+    store.put(top, "Deployment", "talos")
+    store.put(between, owner, metadata=owned_by("Deployment", top))
+    store.put(CLAIM, "PersistentVolumeClaim", metadata=owned_by(owner, between))
+    store.put("/api/v1/namespaces/web", "Namespace", "talos")
+    kept = by_name((await pruned(store, "web_shop_apps_Deployment", "_web__Namespace")).kept)
+    assert (top in store.objects) is (owner != "Pod") and "Namespace web" in kept
+    assert ("it owns the claim web/orders" in kept.get("Deployment web/shop", "")) is (owner != "Pod")
 
 
 async def test_object_that_its_chart_asks_to_keep_is_not_deleted() -> None:
