@@ -1,6 +1,7 @@
 """A change that would erase a foundation's data or cut off its cluster stops before any resource is registered."""
 
 import json
+import re
 from functools import cache
 
 import httpx
@@ -14,7 +15,9 @@ from talos_stacks.program_report import ProgramReport
 from talos_stacks.pulumi_cli.erasure.erasures import confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.preview import PreviewStep
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.erasures import FOUNDATION_DATA, is_foundation_data
 from talos_stacks.simulator.fake_providers.values import decode
+from tests.components.every_key import keys
 from tests.components.mocked import Mocks, RecordingMonitor, requests
 from tests.components.scaleway import SECRETS
 from tests.simulator.scaleway_api import answer_with
@@ -105,6 +108,70 @@ def assert_rejected(error, **changes):
 )
 def test_harmful_change_is_rejected(state, changes, error):
     assert_rejected(error, **changes)
+
+
+OTHER_VALUES = {
+    "name": "shared",
+    "project": OTHER,
+    "zone": "nl-ams-1",
+    "network.id": OTHER,
+    "network.subnet": "172.16.20.0/23",
+    "network.vpc": OTHER,
+    "gateway.address": "203.0.113.11",
+    "gateway.id": OTHER,
+    "gateway.inside": "172.16.20.3",
+    "gateway.ip": OTHER,
+    "gateway.type": "VPC-GW-M",
+    "database.address": "172.16.20.9",
+    "database.backups.every": 12,
+    "database.backups.keep": 3,
+    "database.highAvailability": True,
+    "database.id": OTHER,
+    "database.name": "shop",
+    "database.password.secret": OTHER,
+    "database.password.version": 2,
+    "database.postgresql": 17,
+    "database.type": "DB-DEV-M",
+    "database.user": "shop",
+    "database.volume.iops": 15000,
+    "database.volume.size": 20,
+    "buckets.uploads.id": "other",
+    "buckets.uploads.versioning": False,
+    "registry.id": OTHER,
+    "secrets.session-key.id": OTHER,
+}
+FORCING_INPUTS = ("engine", "instanceId", "name", "projectId", "region")
+"""The inputs of the resources with data that the program sets, and whose change gives a resource another ID."""
+REMOVALS = {".".join(key.split(".")[:length]): None for key in OTHER_VALUES for length in (1, 2) if "." in key}
+
+
+def test_other_values_cover_every_key():
+    assert {re.sub("uploads|session-key", "*", key) for key in OTHER_VALUES} == keys("foundation")
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("key", "value"), [*OTHER_VALUES.items(), *REMOVALS.items()])
+def test_no_key_erases_data(state, addresses, monkeypatch, key, value):
+    addresses.clear()
+    monkeypatch.setenv("PULUMI_OPTION_IGNORE_PROTECT", "true")
+    raw = container = staging()
+    *parents, last = key.split(".")
+    for parent in parents:
+        container = container.setdefault(parent, {})
+    if last == "id":  # It excludes the keys of a new resource.
+        container.update(dict.fromkeys(("ip", "type", "versioning")))
+    container[last] = value
+    data = {name: entry for name, entry in state.items() if is_foundation_data(StateResource.of(entry))}
+    assert len(data) == len(FOUNDATION_DATA)
+    try:
+        registered = requests(None, foundation=without_none(raw), secrets=SECRETS, preview=True)
+    except pulumi.RunError as error:
+        assert "nothing was changed" in str(error)
+        return
+    for name, entry in data.items():
+        inputs = decode(registered[name].object)
+        forcing = [item for item in FORCING_INPUTS if (name[0], item) not in (("Instance", "name"), ("Secret", "name"))]
+        assert [inputs.get(item) for item in forcing] == [entry["inputs"].get(item) for item in forcing]
 
 
 @pytest.mark.parametrize("kind", ["Namespace", "PublicGateway", "GatewayNetwork", "PrivateNetwork", "Vpc", "scaleway"])
