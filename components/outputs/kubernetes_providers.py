@@ -1,69 +1,115 @@
-"""Warn before a new kubeconfig makes pulumi-kubernetes replace the user's objects.
+"""Reject a new kubeconfig that would make pulumi-kubernetes replace the user's objects.
 
 That provider asks for its own replacement if the server or the CA in its kubeconfig changes, or if the kubeconfig is
-unknown. Only a ``clusterIdentifier`` that the state already has prevents that (``DiffConfig`` in its provider.go).
+unknown. Only a ``clusterIdentifier`` that the state already has prevents that (``DiffConfig`` in its provider.go). So a
+transform that adds one would come too late for this update, and would change the provider in every earlier one.
 """
+
+import shlex
 
 import pulumi
 
 from talos_stacks.clients.talos.kubernetes import server_and_ca
-from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
+from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
+from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.resource_outputs import decode_resources
 
+from ..changes.change import StackChange
 from ..runtime.own_stack import read_resource_outputs
-from .unknown import NewCredentials
+from .unknown import NewCredentials, new_cas
 
-_PROVIDER = "pulumi:providers:kubernetes"
+_PACKAGE = "kubernetes"
 _MANUAL = "docs/how-to/library.md#keep-your-kubernetes-objects"
-_FIX = f"first set `cluster_identifier` on the provider to a constant, in an update without this change ({_MANUAL})"
+_NEW_CA = "a new CA"
 
 
-def warn_of_replacements(state: StateIndex, kubeconfig: pulumi.Output[str], credentials: NewCredentials) -> None:
-    """Compare the kubeconfig with the one in the state of ``Cluster``, and name each provider that is replaced."""
+async def check_providers(change: StackChange, state: StateIndex) -> list[str]:
+    """Return an error for each provider that a rotation or another endpoint would replace, before either begins."""
+    old = _deployed_kubeconfig(state)
+    if not old:
+        return []
+    server, ca = server_and_ca(old)
+    if "kubernetes" in new_cas(change.topology, change.state):
+        return await _errors(_NEW_CA, ca)
+    for applied, node in change.control_planes[:1]:
+        final = change.render(node)
+        if final and applied.configuration.endpoint == server != final.configuration.endpoint:
+            return await _errors(f"the server {final.configuration.endpoint}", ca, server)
+    return []
+
+
+def guard_kubeconfig(
+    state: StateIndex, kubeconfig: pulumi.Output[str], credentials: NewCredentials
+) -> pulumi.Output[str]:
+    """Return the kubeconfig as an output that fails instead of replacing a provider.
+
+    This covers what `check_providers` cannot know, such as another way to reach the same endpoint.
+    """
+    old = _deployed_kubeconfig(state)
+    return kubeconfig.apply(lambda new: _compare(old, new, credentials)) if old else kubeconfig
+
+
+def _deployed_kubeconfig(state: StateIndex) -> str:
     cluster = state.only(tokens.CLUSTER)
-    if cluster and (old := cluster.output("kubeconfig")):
-        _: pulumi.Output[None] = kubeconfig.apply(lambda new: _compare(old, new, credentials))
+    return str(cluster.output("kubeconfig") or "") if cluster else ""
 
 
-async def _compare(old: str, new: str, credentials: NewCredentials) -> None:
+async def _compare(old: str, new: str, credentials: NewCredentials) -> str:
     server, ca = server_and_ca(old)
     new_server, new_ca = server_and_ca(new)
     if "kubernetes" in credentials.cas or new_ca != ca:
-        await _warn("a new CA", ca)
+        await _reject(_NEW_CA, ca)
     elif new_server != server:
-        await _warn(f"the server {new_server}", ca, server)
+        await _reject(f"the server {new_server}", ca, server)
     elif credentials.is_renewed(new) and pulumi.runtime.is_dry_run():
-        for name in await _unidentified_providers(ca):
+        for provider in await _unidentified_providers(ca):
             pulumi.log.warn(
-                f'Kubernetes provider "{name}": the preview shows a replacement, because the renewed kubeconfig is not'
-                f" known yet; the renewal itself replaces nothing. Set `cluster_identifier` on the provider ({_MANUAL})"
+                f'Kubernetes provider "{provider.name}": the preview shows a replacement, because the renewed'
+                " kubeconfig is not known yet; the renewal itself replaces nothing. Set `cluster_identifier` on the"
+                f" provider ({_MANUAL})"
             )
+    return new
 
 
-async def _warn(change: str, ca: str, server: str = "") -> None:
-    for name in await _unidentified_providers(ca, server):
-        pulumi.log.warn(
-            f'Kubernetes provider "{name}": its kubeconfig gets {change}, so Pulumi replaces all its objects, and a'
-            f" replaced Namespace loses everything in it; {_FIX}"
-        )
+async def _reject(change: str, ca: str, server: str = "") -> None:
+    if errors := await _errors(change, ca, server):
+        raise pulumi.RunError("\n".join(errors))
     pulumi.log.info(
         f"the kubeconfig gets {change}: a Kubernetes provider in another stack then replaces its objects, unless it"
         f" already has a `cluster_identifier` ({_MANUAL})"
     )
 
 
-async def _unidentified_providers(ca: str, server: str = "") -> list[str]:
-    """Name the stack's providers that have no identifier, and use this CA and, if one is given, this server."""
+async def _errors(change: str, ca: str, server: str = "") -> list[str]:
+    return [
+        f'Kubernetes provider "{provider.name}": its kubeconfig would get {change}, so Pulumi would replace all its'
+        " objects, and a replaced Namespace loses everything in it; first set `cluster_identifier` on the provider to"
+        " a constant, in an update without this change, or accept the loss with"
+        f" `talos-stacks up --replace {shlex.quote(provider.urn)}` ({_MANUAL})"
+        for provider in await _unidentified_providers(ca, server)
+        if not is_targeted(provider.urn, replace_targets())
+    ]
+
+
+async def _unidentified_providers(ca: str, server: str = "") -> list[StateResource]:
+    """Return the stack's providers that have no identifier, and use this CA and, if one is given, this server.
+
+    Raises ``pulumi.RunError`` if the stack cannot be read.
+    """
     try:
         # A state migration sees only the cluster's own resources. This function of Pulumi's returns the whole stack.
-        result = await read_resource_outputs()
+        resources = decode_resources(await read_resource_outputs())
     except Exception as error:  # the SDK raises a plain Exception
-        pulumi.log.warn(f"could not check whether each Kubernetes provider has a `cluster_identifier`: {error}")
+        raise pulumi.RunError(
+            "the kubeconfig changes, and it is unknown whether that replaces the objects of a Kubernetes provider:"
+            f" {error}; run the same command again once the stack's backend answers"
+        ) from None
+    if not any(resource.package == _PACKAGE for resource in resources):
         return []
-    names = []
-    for resource in decode_resources(result):
-        if resource.type == _PROVIDER and not resource.output("clusterIdentifier"):
+    providers = []
+    for resource in resources:
+        if resource.type == tokens.PROVIDER_PREFIX + _PACKAGE and not resource.output("clusterIdentifier"):
             used_server, used_ca = server_and_ca(str(resource.output("kubeconfig")))
             if used_ca == ca and server in ("", used_server):
-                names.append(urn_name(resource.urn))
-    return sorted(names)
+                providers.append(resource)
+    return sorted(providers, key=lambda provider: provider.name)

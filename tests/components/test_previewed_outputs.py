@@ -1,18 +1,24 @@
 """What a preview says about the cluster's credentials, and about the Kubernetes providers that use them."""
 
+import re
+
 import pulumi
 import pytest
-from talos_stacks.components.outputs.kubernetes_providers import warn_of_replacements
+from talos_stacks.components.outputs.kubernetes_providers import guard_kubeconfig
 from talos_stacks.components.outputs.unknown import NewCredentials, new_cas
 from talos_stacks.components.state.cert_renewal import CertRenewal
+from talos_stacks.components.state.previous import PreviousState, StateReader
 from talos_stacks.components.testing.mocks import _machine_secrets
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.deployed.state import DeployedState
+from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import load
+from tests.checkout import ROOT
+from tests.components.changes.support import deployed_resources
 from tests.components.mocked import KUBECONFIG, Mocks, run_program
 from tests.e2e.support.small import small_cluster
 
@@ -80,35 +86,80 @@ PROVIDERS = {
 }
 
 
-def warnings_for(monkeypatch, kubeconfig, cas=(), renewed=(), failures=()):
-    kind = "pulumi:providers:kubernetes"
-    stack = {f"urn:pulumi:lab::p::{kind}::{name}": {"type": kind, "outputs": item} for name, item in PROVIDERS.items()}
-    monkeypatch.setattr(Mocks, "call", lambda *_: ({"outputs": stack}, failures))
-    warnings = []
-    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
-    state = StateIndex([{"type": tokens.CLUSTER, "outputs": {"kubeconfig": KUBECONFIG}}])
+KIND = "pulumi:providers:kubernetes"
+NAMESPACE = {"urn:pulumi:lab::p::kubernetes:core/v1:Namespace::apps": {"type": "kubernetes:core/v1:Namespace"}}
+STATE = [
+    {"type": tokens.CLUSTER, "urn": f"urn:pulumi:lab::p::{tokens.CLUSTER}::main", "outputs": {"kubeconfig": KUBECONFIG}}
+]
+
+
+def deploy_providers(monkeypatch, objects=NAMESPACE, failures=()):
+    stack = {f"urn:pulumi:lab::p::{KIND}::{name}": {"type": KIND, "outputs": item} for name, item in PROVIDERS.items()}
+    monkeypatch.setattr(Mocks, "call", lambda *_: ({"outputs": stack | objects}, failures))
+
+
+def guard(kubeconfig, cas=(), renewed=(), preview=True):
     credentials = NewCredentials(cas, renewed, is_import=False)
-    run_program(lambda: warn_of_replacements(state, pulumi.Output.secret(kubeconfig), credentials), preview=True)
-    return warnings
+    run_program(
+        lambda: guard_kubeconfig(StateIndex(STATE), pulumi.Output.secret(kubeconfig), credentials).future(),
+        preview=preview,
+    )
 
 
+def providers_in(text):
+    return re.findall(r'Kubernetes provider "(.*?)"', str(text))
+
+
+@pytest.mark.parametrize("preview", [True, False])
 @pytest.mark.parametrize(
     ("change", "names", "reason"),
     [
-        ({"kubeconfig": KUBECONFIG, "cas": ["talos"]}, [], ""),
-        ({"kubeconfig": KUBECONFIG, "cas": ["kubernetes"]}, ["plain", "tunnel"], "gets a new CA"),
-        ({"kubeconfig": OTHER_CA}, ["plain", "tunnel"], "gets a new CA"),
-        ({"kubeconfig": MOVED}, ["plain"], "gets the server https://127.0.10.6:6443"),
-        ({"kubeconfig": KUBECONFIG, "renewed": [KUBERNETES_CLIENT]}, ["plain", "tunnel"], "replaces nothing"),
+        ({"kubeconfig": KUBECONFIG, "cas": ["kubernetes"]}, ["plain", "tunnel"], "would get a new CA"),
+        ({"kubeconfig": OTHER_CA}, ["plain", "tunnel"], "would get a new CA"),
+        ({"kubeconfig": MOVED}, ["plain"], "would get the server https://127.0.10.6:6443"),
     ],
-    ids=["Talos CA", "Kubernetes CA", "resumed rotation", "endpoint", "renewal"],
+    ids=["Kubernetes CA", "resumed rotation", "endpoint"],
 )
-def test_warning_names_each_provider_that_the_preview_replaces(change, names, reason, monkeypatch):
-    warnings = warnings_for(monkeypatch, **change)
-    assert [warning.split('"')[1] for warning in warnings] == names
-    assert all(reason in warning and "`cluster_identifier`" in warning for warning in warnings)
+def test_kubeconfig_fails_unless_each_replaced_provider_is_named(change, names, reason, preview, monkeypatch):
+    deploy_providers(monkeypatch)
+    with pytest.raises(pulumi.RunError, match=reason) as error:
+        guard(**change, preview=preview)
+    assert providers_in(error.value) == names
+    monkeypatch.setenv("PULUMI_OPTION_REPLACE", ",".join(re.findall(r"--replace (\S+)`", str(error.value))))
+    guard(**change, preview=preview)
 
 
-def test_unreadable_stack_is_reported(monkeypatch):
-    (warning,) = warnings_for(monkeypatch, MOVED, failures=[("stackName", "timeout")])
-    assert warning.startswith("could not check whether each Kubernetes provider")
+def test_change_that_replaces_no_object_passes(monkeypatch):
+    warnings = []
+    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
+    deploy_providers(monkeypatch, objects={})
+    guard(MOVED)
+    deploy_providers(monkeypatch)
+    guard(KUBECONFIG, cas=["talos"])
+    assert warnings == []
+    guard(KUBECONFIG, renewed=[KUBERNETES_CLIENT])
+    assert providers_in(warnings) == ["plain", "tunnel"] and "replaces nothing" in warnings[0]
+
+
+def test_unreadable_stack_stops_a_new_kubeconfig(monkeypatch):
+    deploy_providers(monkeypatch, failures=[("stackName", "timeout")])
+    with pytest.raises(pulumi.RunError, match="it is unknown whether that replaces the objects"):
+        guard(MOVED)
+    guard(KUBECONFIG)
+
+
+@pytest.mark.parametrize("change", ["rotation", "endpoint"])
+def test_update_stops_before_it_begins_a_change_that_replaces_a_provider(change, monkeypatch):
+    topology = small_cluster("bare-metal")
+    kubeconfig = KUBECONFIG.replace("127.0.10.5", topology["nodes"][0]["address"])
+    monkeypatch.setitem(PROVIDERS, "plain", {"kubeconfig": kubeconfig})
+    state = deployed_resources(make_plan(topology, patches=ROOT / "patches"))
+    monkeypatch.setattr(StateReader, "resources", state)
+    monkeypatch.setattr(PreviousState, "resources", [STATE[0] | {"outputs": {"kubeconfig": kubeconfig}}])
+    deploy_providers(monkeypatch)
+    if change == "rotation":
+        topology["secrets"]["rotations"] = {"kubernetes": 1}
+    else:
+        topology["network"] |= {"vip": "10.30.0.100", "interface": "eth0"}
+    with pytest.raises(pulumi.RunError, match=r'(?s)nothing was changed.*Kubernetes provider "plain"'):
+        run_program(lambda: Cluster("main", ClusterArgs(topology)), preview=True)

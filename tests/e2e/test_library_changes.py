@@ -47,27 +47,33 @@ def namespaces(rehearsal):
     return {item["urn"].rpartition("::")[2]: item["id"] for item in rehearsal.state() if "Namespace" in item["type"]}
 
 
-def test_guide_keeps_its_objects_and_other_providers_get_a_warning(rehearsal, monkeypatch):
+def test_guide_keeps_its_objects_and_other_providers_stop_the_update(rehearsal, monkeypatch):
     use_guide(rehearsal, monkeypatch)
     rehearsal.start()
     rehearsal.up()
     before = namespaces(rehearsal)
 
-    plan = rehearsal.cli("rotate-ca", "kubernetes", "--yes")
-    assert 'Kubernetes provider "old": its kubeconfig gets a new CA' in plan
-    assert "replace Namespace old" in " ".join(plan.split()) and 'provider "main"' not in plan
+    rehearsal.topology["secrets"]["rotations"] = {"kubernetes": 1}
+    rehearsal.save()
+    error = rehearsal.pulumi("up", "--yes", "--skip-preview", fails=True)
+    assert 'Kubernetes provider "old": its kubeconfig would get a new CA' in error and 'provider "main"' not in error
+
+    del rehearsal.topology["secrets"]["rotations"]
+    rehearsal.save()
+    program = rehearsal.project / "__main__.py"
+    program.write_text(
+        program.read_text().replace("cluster.kubeconfig)", 'cluster.kubeconfig, cluster_identifier="old")')
+    )
+    rehearsal.up()
+    rehearsal.cli("rotate-ca", "kubernetes", "--yes")
     rehearsal.pulumi("preview", "--expect-no-changes")
 
     rehearsal.topology["secrets"]["rotations"] = {"kubernetes": 1}
     rehearsal.topology["network"]["vip"] = "10.30.0.100"
     rehearsal.patch("controlplane/80-issuer.yaml", token_issuer("https://10.30.0.111:6443"))
     rehearsal.save()
-    preview = rehearsal.pulumi("preview")
-    assert 'Kubernetes provider "old": its kubeconfig gets the server https://10.30.0.100:6443' in preview
     rehearsal.cli("up", "--yes")  # with an update plan
-
-    after = namespaces(rehearsal)
-    assert after["apps"] == before["apps"] and after["old"] != before["old"]
+    assert namespaces(rehearsal) == before
 
 
 def test_imported_machine_secrets_allow_saved_plans_and_targets(rehearsal):

@@ -5,7 +5,7 @@ the example needs no other plugin. A Kubernetes provider waits for the cluster i
 
     pulumi_kubernetes.Provider("main", kubeconfig=cluster.kubeconfig, cluster_identifier="main")
 
-Without the constant ``cluster_identifier``, a new endpoint or CA replaces every object of that provider.
+Without the constant ``cluster_identifier``, the cluster could not get a new endpoint or CA.
 """
 
 import asyncio
