@@ -6,6 +6,7 @@ transform that adds one would come too late for this update, and would change th
 """
 
 import shlex
+from collections.abc import Mapping
 
 import pulumi
 
@@ -14,27 +15,24 @@ from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.resource_outputs import decode_resources
 
-from ..changes.change import StackChange
 from ..runtime.own_stack import read_resource_outputs
-from .unknown import NewCredentials, new_cas
+from .unknown import NewCredentials
 
 _PACKAGE = "kubernetes"
 _MANUAL = "docs/how-to/library.md#keep-your-kubernetes-objects"
 _NEW_CA = "a new CA"
 
 
-async def check_providers(change: StackChange, state: StateIndex) -> list[str]:
-    """Return an error for each provider that a rotation or another endpoint would replace, before either begins."""
-    old = _deployed_kubeconfig(state)
-    if not old:
-        return []
-    server, ca = server_and_ca(old)
-    if "kubernetes" in new_cas(change.topology, change.state):
+async def check_providers(state: StateIndex, endpoints: Mapping[str, str], *, has_new_ca: bool) -> list[str]:
+    """Return an error for each provider that a rotation or another endpoint would replace, before either begins.
+
+    ``endpoints`` has the desired endpoint for each one in the applied configs.
+    """
+    server, ca = server_and_ca(_deployed_kubeconfig(state))
+    if ca and has_new_ca:
         return await _errors(_NEW_CA, ca)
-    for applied, node in change.control_planes[:1]:
-        final = change.render(node)
-        if final and applied.configuration.endpoint == server != final.configuration.endpoint:
-            return await _errors(f"the server {final.configuration.endpoint}", ca, server)
+    if endpoints.get(server, server) != server:
+        return await _errors(f"the server {endpoints[server]}", ca, server)
     return []
 
 

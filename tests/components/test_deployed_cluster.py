@@ -83,11 +83,12 @@ def test_running_cluster_gets_no_bootstrap_only_manifest(topology, state):
     assert (inputs["isNew"], inputs["manifests"]) == (False, {})
 
 
-def test_preview_names_the_kubernetes_provider_that_has_the_old_endpoint(topology, state, monkeypatch):
+def test_kubernetes_provider_that_has_the_old_endpoint_stops_the_preview(topology, state, monkeypatch):
     old = {"kubeconfig": KUBECONFIG.replace("127.0.10.5", "192.0.2.5")}
     state.append({"urn": f"urn:pulumi:lab::p::{tokens.CLUSTER}::main", "type": tokens.CLUSTER, "outputs": old})
     kind = "pulumi:providers:kubernetes"
     stack = {f"urn:pulumi:lab::p::{kind}::shop": {"type": kind, "outputs": old}}
+    stack["urn:pulumi:lab::p::kubernetes:core/v1:Namespace::shop"] = {"type": "kubernetes:core/v1:Namespace"}
     call = Mocks.call
 
     def call_with_stack(mocks, args):
@@ -96,7 +97,5 @@ def test_preview_names_the_kubernetes_provider_that_has_the_old_endpoint(topolog
         return call(mocks, args)
 
     monkeypatch.setattr(Mocks, "call", call_with_stack)
-    warnings = []
-    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
-    preview(topology)
-    assert any('"shop"' in warning for warning in warnings)
+    with pytest.raises(pulumi.RunError, match='Kubernetes provider "shop"'):
+        preview(topology)

@@ -266,7 +266,7 @@ WORKER_WITH_VOLUMES = {WORKER, f"{WORKER}-data", f"{WORKER}-logs"}
 
 def test_volume_is_removed_by_retiring_its_node(stack: Deployment) -> None:
     before, volumes = storage(stack), {"data": VOLUMES["data"]}
-    advice = f"from {WORKER} while .* retire the node and add it again, which erases it and all its volumes"
+    advice = f"(from|of) {WORKER}.* retire the node and add it again, which erases it and all its volumes"
     with pytest.raises(pulumi.RunError, match=advice):
         stack.preview(cluster(), replace=[stack.resource("Volume", f"{WORKER}-logs")["urn"]])
     with pytest.raises(pulumi.RunError, match=advice):

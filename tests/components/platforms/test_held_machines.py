@@ -41,12 +41,18 @@ def test_hold_alone_changes_nothing(hold_worker, kind):
     assert hold_worker(cluster).preview(cluster) == []
 
 
-@pytest.mark.parametrize(("volumes", "verb"), [((), "delete"), (("data", "more"), "create")])
+@pytest.mark.parametrize(
+    ("volumes", "verb"),
+    [
+        ({"data": {"size": 10, "retire": True}}, "delete"),
+        ({"data": {"size": 10}, "more": {"size": 11}}, "create"),
+    ],
+)
 def test_held_vm_neither_loses_nor_gains_a_volume(hold_worker, volumes, verb):
     cluster = small_cluster("openstack")
     cluster["nodes"][1]["volumes"] = {"data": {"size": 10}}
     stack = hold_worker(cluster)
-    cluster["nodes"][1]["volumes"] = {name: {"size": size} for size, name in enumerate(volumes, 10)}
+    cluster["nodes"][1]["volumes"] = volumes
     with pytest.raises(pulumi.RunError, match=f"small-worker is held, but this update would {verb} its Volume"):
         stack.preview(cluster)
 
