@@ -58,7 +58,11 @@ def add(parsers: Parsers) -> None:
     add_stack_option(parser, SINGLE_STACK)
     add_node_option(parser)
     parser.add_argument(
-        "--role", choices=ROLES, required=True, help="the Talos role; even os:reader can read the bootstrap token"
+        "--role",
+        choices=ROLES,
+        required=True,
+        metavar="ROLE",
+        help="the Talos role; even os:reader can read the bootstrap token",
     )
     parser.add_argument(
         "--lifetime",
