@@ -26,7 +26,8 @@ def plaintext_secrets(stack: str, config: Mapping[str, Any], names: Iterable[str
                 " it was committed"
             )
             path = (name if ":" in name else f"{PROJECT}:{name}",)
-            findings[name] = replace(Finding.at(path, NOTHING, "is stored in plaintext", hint), check=PLAINTEXT_SECRET)
+            finding = Finding.at(path, NOTHING, f"has the secret {name} in plaintext", hint)
+            findings[name] = replace(finding, check=PLAINTEXT_SECRET)
     return findings
 
 
@@ -42,9 +43,8 @@ def keys_in_git(project: Path, imported: str | None) -> Iterator[Finding]:
                 hint = "add it to .gitignore, or move it out of the project"
                 if is_tracked:
                     hint = "run `git rm --cached` on it, add it to .gitignore, and rotate the key if it was pushed"
-                yield Finding(
-                    Location(name), "has a private key, and Git does not ignore it", hint, value=name, check=KEY_IN_GIT
-                )
+                message = f"has a private key, and Git does not ignore {path.name}"
+                yield Finding(Location(name), message, hint, value=name, check=KEY_IN_GIT)
 
 
 def _has_key(path: Path) -> bool:

@@ -75,7 +75,9 @@ def preview(project, *, login=None, cluster=STACK, state=None, **top):
 
 
 def test_plaintext_secret_is_rejected_without_being_shown(project):
-    with pytest.raises(pulumi.RunError, match=r"talos-stacks:login: is stored in plaintext; .*--secret login") as error:
+    with pytest.raises(
+        pulumi.RunError, match=r"talos-stacks:login: has the secret login in plaintext; .*--secret login"
+    ) as error:
         preview(project, login=LOGIN)
     assert LOGIN not in str(error.value)
 
@@ -84,8 +86,8 @@ def test_plaintext_secret_is_rejected_without_being_shown(project):
 def test_deployed_plaintext_value_passes_but_a_new_one_does_not(project, warnings, stored):
     state = [{"inputs": {"config": stored}}]
     preview(project, login=LOGIN, state=state)
-    assert "is stored in plaintext" in warnings[-1]
-    with pytest.raises(pulumi.RunError, match="is stored in plaintext"):
+    assert "has the secret login in plaintext" in warnings[-1]
+    with pytest.raises(pulumi.RunError, match="has the secret login in plaintext"):
         preview(project, login="canary-rotated", state=state)
 
 
@@ -151,7 +153,7 @@ KEYS = {"talos-stacks:scalewayAccessKey": "SCW" + "A" * 17, "talos-stacks:scalew
 
 @pytest.mark.parametrize(
     ("stored", "other", "error"),
-    [(KEYS, "one", "scalewaySecretKey: is stored in plaintext"), ({}, "two", "foundation.name: .* both two and one")],
+    [(KEYS, "one", "secret scalewaySecretKey in plaintext"), ({}, "two", "foundation.name: .* both two and one")],
 )
 def test_new_foundation_is_checked_too(tmp_path, stored, other, error):
     (tmp_path / "patches").mkdir()

@@ -21,7 +21,7 @@ from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
 from talos_stacks.cli.project.config_size import check_config_size
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
-from talos_stacks.cli.project.keys import key_errors, key_warnings, missing_secrets
+from talos_stacks.cli.project.keys import exposed_secrets, key_errors, key_warnings, missing_secrets
 from talos_stacks.cli.project.stack_order import check_stack_order
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.workflows import unguarded_workflows
@@ -44,6 +44,7 @@ The command checks:
   - the stack file: invalid values, misspelled keys, and values that Pulumi reads differently from
     how they are written (010, 1.10, dates)
   - secrets that patches use but the stack lacks, and an unreadable secrets.yaml to import
+  - secrets that the stack file holds unencrypted, and private keys that Git would commit
   - files in patches/ that no node reads
   - each node's rendered patches and final machine config, also with Talos's own validator if
     talosctl is on PATH
@@ -193,16 +194,16 @@ def check_stack(
     """
     findings, foundation_warnings = foundation_findings(file)
     if not file.has_cluster:
-        return _finish_result(
-            file, None, (*key_warnings(file, None), *foundation_warnings), (*key_errors(file, None), *findings)
-        )
+        new, remaining = split_findings(exposed_secrets(file, None), is_known)
+        remaining += (*key_warnings(file, None), *foundation_warnings)
+        return _finish_result(file, None, remaining, (*key_errors(file, None), *findings, *new))
     secrets = dict.fromkeys((*file.config, *file.lab_keys))
     validation = validate_stack(file.config["cluster"], file.folder, secrets, stack=file.name)
     plan, findings = validation.plan, (*findings, *validation.errors)
     if plan is None:
         return _finish_result(file, None, (), findings)
     missing = tuple(missing_secrets(file, plan))
-    new, remaining = split_findings(validation.warnings, is_known)
+    new, remaining = split_findings((*validation.warnings, *exposed_secrets(file, plan)), is_known)
     warnings = (
         *file.emptied,
         *remaining,

@@ -1,14 +1,19 @@
 """Compare the config keys of a stack file with those that its patches and platform read."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.findings import NOTHING, Finding, nearest
+from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.findings import NOTHING, Finding, nearest, secret_placeholder
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
 from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli.passphrase import empty_passphrase, given_passphrase
+from talos_stacks.restricted_secrets import program_credentials
 from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.stackfile import KEYS, PARTS
@@ -37,6 +42,19 @@ def missing_secrets(file: StackFile, plan: Plan) -> Iterator[Finding]:
         if name not in credentials and file.is_missing(name):
             hint = f"set it with `talos-stacks pulumi config set --secret {name} --stack {file.name}`"
             yield Finding.at((f"{PROJECT}:{name}",), NOTHING, f"is missing, but {source} uses it", hint)
+
+
+def exposed_secrets(file: StackFile, plan: Plan | None) -> list[Finding]:
+    """Report what gives a secret to the readers of the repository. Such a finding blocks only if it is new.
+
+    Trying a passphrase takes half a second, so one that is not in the environment is left to the preview.
+    """
+    readable = {key: value for key, value in file.config.items() if value != secret_placeholder(key)}
+    names = {*plan.secrets, *program_credentials(plan.topology)} if plan else SECRETS
+    found = list(plaintext_secrets(file.name, readable, names).values())
+    found += empty_passphrase(file.name, file.folder) if given_passphrase() == "" else ()
+    found += keys_in_git(file.folder, plan.topology.secrets.import_from) if plan else ()
+    return [replace(item, blocks_if_new=True) for item in found if not (plan and is_waived(plan.topology, item))]
 
 
 def key_warnings(file: StackFile, plan: Plan | None) -> Iterator[Finding]:

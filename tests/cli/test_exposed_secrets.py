@@ -1,0 +1,36 @@
+"""`check` rejects what would give a secret to the readers of the repository."""
+
+import subprocess
+
+import pytest
+
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
+from talos_stacks.simulator.lab.passphrase import Passphrase
+
+pytestmark = pytest.mark.slow
+
+
+def git(folder, *arguments):
+    author = ("-c", "user.name=Test", "-c", "user.email=test@example.net")
+    subprocess.run(["git", *author, *arguments], cwd=folder, check=True, capture_output=True)
+
+
+def test_exposed_secrets_are_errors_unless_the_deployed_revision_has_them(checkout, run, monkeypatch):
+    file = checkout / "Pulumi.lab.yaml"
+    text = file.read_text().replace("config:\n", "config:\n  talos-stacks:bootstrapToken: canary-90ab\n", 1)
+    file.write_text(f"{text}encryptionsalt: {Passphrase('').state}\n")
+    monkeypatch.setenv(PASSPHRASE, "")
+    git(checkout, "init")
+    git(checkout, "add", "-A")
+    git(checkout, "commit", "-m", "Deploy")
+    assert run("check", "--stack", "lab", "--from-rev", "HEAD")[0] == 0
+
+    (checkout / "corp.key").write_text(generate_secrets().k8s.key)
+    code, out, err = run("check", "--stack", "lab")
+    assert code == 2
+    assert "has the secret bootstrapToken in plaintext" in out
+    assert "the passphrase is empty" in out
+    assert "corp.key: has a private key" in out
+    assert "canary" not in out + err
+    assert run("check", "--stack", "lab", "--from-rev", "HEAD")[0] == 2
