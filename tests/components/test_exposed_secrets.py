@@ -16,8 +16,15 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
 from talos_stacks.simulator.lab.passphrase import Passphrase
 from tests.components.mocked import run_program
-from tests.components.test_new_cluster import STACK
+from tests.versions import DEFAULT
 
+STACK = {
+    "name": "two",
+    "versions": dict(DEFAULT),
+    "network": {"nodes": "127.9.0.0/24", "interface": "eth0"},
+    "platform": {"kind": "bare-metal"},
+    "nodes": [{"name": "cp-1", "role": "controlplane", "address": "127.9.0.21", "installDisk": {"serial": "S1"}}],
+}
 LOGIN = "canary-51d2e8"
 PATCH = """\
 apiVersion: v1alpha1

@@ -13,7 +13,8 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.projectfile import FILE as PROJECT_FILE
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.cli.project.write_files import write_all
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, secret_placeholder
+from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
@@ -44,7 +45,8 @@ def check_before_writing(stack: str, imported: ImportedCluster, project: Path, s
         file = read(stack, scratch)
         if imported.blanks:
             file = replace(file, config={**file.config, "cluster": imported.filled_cluster})
-        result = check_stack(file)
+        placeholders = {name: secret_placeholder(name) for name in secrets}  # as `read` shows an encrypted value
+        result = check_stack(replace(file, config={**file.config, **placeholders}))
     if result.findings:
         lines = ["nothing was written: `talos-stacks check` would reject the stack", *map(str, result.findings)]
         raise CliError("\n".join([*lines, *_advice_on_size(secrets, source)]))
@@ -54,7 +56,8 @@ def check_before_writing(stack: str, imported: ImportedCluster, project: Path, s
 
 def check_kept_stack_file(stack: str, project: Path) -> None:
     """Raise CliError if `check` rejects a stack whose file existed before, and may have config from that time."""
-    if findings := check_stack(read(stack, project), without_secrets=True).findings:
+    result = check_stack(read(stack, project), without_secrets=True, is_known=lambda item: item.check == KEY_IN_GIT)
+    if findings := result.findings:
         hint = f"`talos-stacks check --stack {stack}` also names the keys that are no longer used; remove them"
         raise CliError("\n".join(["the files were written, but the stack is not valid", *map(str, findings), hint]))
 
