@@ -113,6 +113,13 @@ class ConfigHooks(NodeHooks):
         is_unknown = mode in _REBOOTING_MODES and not await change.reboot_if_needed(
             talos, for_any_change=mode == "reboot"
         )
+        may_have_pods = is_unknown and has_cluster and not is_new and not operation.is_joining
+        if may_have_pods and not operation.is_repair and not await self._probe.find_unhealthy([node]):
+            raise pulumi.RunError(
+                f"{node.name} was not changed, because it could reboot without a drain: the dry run of its config"
+                f" failed ({change.dry_run_error}); run the command again, or set `rollout.applyMode: staged` for one"
+                f" update and then run `talos-stacks reboot {node.name}`"
+            )
         if is_unknown and operation.needs_slot:
             await self._probe.wait_until_safe_to_reboot(node)
         if is_unknown and not is_new:

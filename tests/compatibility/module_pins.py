@@ -9,6 +9,8 @@ from tests.compatibility.releases import FORMAT_9
 
 FULLY_PINNED = FORMAT_9
 """The last release that promised to keep all of its modules."""
+REMOVED = {"talos_stacks.lifecycle.node.unchecked_systems"}
+"""The internal modules of that release whose feature no longer exists."""
 _DOTTED_NAME = re.compile(r"\btalos_stacks(?:\.\w+)*")
 
 
@@ -42,7 +44,7 @@ def promised_modules():
         names.add(name)
         if path.startswith("components/"):
             names.add(f"talos_stacks.{name}")  # its name in the wheel
-    return names
+    return names - REMOVED
 
 
 def _git(*arguments):

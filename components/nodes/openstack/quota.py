@@ -28,7 +28,7 @@ class _Project:
 
 
 class QuotaCheck:
-    """Compares a server's successor with the quota. What cannot be read is not checked."""
+    """Compares a server's successor with the quota. What the cloud's policy hides is not checked."""
 
     def __init__(
         self,
@@ -74,6 +74,11 @@ class QuotaCheck:
             if any(server.boot_volume for server in self._servers):
                 limits |= await session.limits(session.volume_service)
         except (CloudError, LookupError) as error:
+            if isinstance(error, CloudError) and not error.is_permanent:
+                raise pulumi.RunError(
+                    f"no server was changed, because the quota for the new ones is unknown: {error}; run the same"
+                    " command again once OpenStack answers"
+                ) from None
             pulumi.log.warn(f"could not check the quota for the replaced servers: {error}")
         return _Project(flavors, quotas(limits))
 

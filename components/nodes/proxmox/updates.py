@@ -59,7 +59,12 @@ class VmUpdates:
         read = observations.first if pulumi.runtime.is_dry_run() else observations.now
         observation = await read(deployed.vm_id)
         if not observation.has_token:
-            _warn_about_unchecked_vm(name, change)
+            if change and change.rewrites_disks:
+                return [
+                    "cannot change its disks without an API token, because that detaches every disk that the stack file"
+                    f" does not list, such as a CSI volume; set {API_TOKEN} to an API token"
+                ]
+            warn_without_token(f"the identity, lock, protection and disks of {name}")
             return []
         if problem := unusable_observation(name, deployed, observation):
             return [problem]
@@ -164,12 +169,3 @@ class VmUpdates:
                 f" or remove the cause and run {start} on {vm.host}"
             )
         return f"{name}: its update has failed, so its VM was started again"
-
-
-def _warn_about_unchecked_vm(name: str, change: VmChange | None) -> None:
-    warn_without_token(f"the identity, lock, protection and disks of {name}")
-    if change and change.rewrites_disks:
-        pulumi.log.warn(
-            f"changing the disks of {name} detaches every disk that the stack file does not list, such as a CSI"
-            f" volume; to keep them attached, set {API_TOKEN} to an API token"
-        )

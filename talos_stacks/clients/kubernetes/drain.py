@@ -8,11 +8,13 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks import progress
+from talos_stacks.clients.kubernetes import probe_pods
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
+from talos_stacks.clients.kubernetes.controllers import controllers_of
 from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, LastPods
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.placement import tolerates
-from talos_stacks.clients.kubernetes.pods import is_finished, pods_on
+from talos_stacks.clients.kubernetes.pods import is_active, is_finished, pods_on
 from talos_stacks.findings import join_names, plural
 
 _MIRROR = "kubernetes.io/config.mirror"
@@ -164,6 +166,11 @@ async def _evict_all(client: Client, node: str, targets: _Targets, last_pods: La
     return {str(pod): reason for pod, reason in zip(pods, results, strict=True) if reason}
 
 
+def is_unmanaged(pod: Mapping[str, Any]) -> bool:
+    """Return whether the eviction of a pod would end it permanently, because no controller recreates it."""
+    return is_active(pod) and not controllers_of(pod) and not probe_pods.is_probe(pod)
+
+
 async def pods_to_evict(client: Client, node: str) -> list[Mapping[str, Any]]:
     """Return the pods that a drain of the Node would evict. Raises KubernetesError."""
     return [pod for pod in await pods_on(client, node) if is_evictable(pod)]
@@ -185,6 +192,13 @@ def is_evictable(pod: Mapping[str, Any]) -> bool:
         or any(owner.get("controller") and owner["kind"] in {"DaemonSet", "Node"} for owner in owners)
         or is_finished(pod)
     )
+
+
+async def request_eviction(client: Client, pod: Mapping[str, Any]) -> str:
+    """Evict one pod without waiting for its end. Return why that was rejected, or ""."""
+    metadata = pod["metadata"]
+    result = await _evict(client, Pod(metadata["namespace"], metadata["name"], metadata.get("uid", "")))
+    return "" if result == _TERMINATING else result
 
 
 async def _evict(client: Client, pod: Pod) -> str:

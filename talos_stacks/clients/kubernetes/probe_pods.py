@@ -13,6 +13,11 @@ _CLOSED_PORT = 9
 _CONNECT_TIMEOUT = 3.0  # seconds; the API server itself tries for 30
 
 
+def is_probe(pod: Pod) -> bool:
+    """Return whether a pod is a probe pod."""
+    return (pod["metadata"].get("labels") or {}).get(_LABEL) == _NAME
+
+
 async def by_node(client: Client) -> dict[str, Pod]:
     """Return the probe pods by the names of their Nodes."""
     listed = (await client.get(PODS, labelSelector=f"{_LABEL}={_NAME}"))["items"]

@@ -38,6 +38,8 @@ class ConfigChange:
         self._wait_options = wait_options
         self.is_uncordoned = False
         """Whether the cordon of this or an interrupted update is known to be gone."""
+        self.dry_run_error = ""
+        """Why the node could not report whether it needs a reboot."""
         self.prior = PriorState()
         """The node's state before its reboot, if it was rebooted."""
 
@@ -90,6 +92,7 @@ class ConfigChange:
                     raise
                 if error.code in INTERRUPTED:
                     return Unmet(error.message, error.hint, "the node to report whether the change needs a reboot")
+                self.dry_run_error = error.message
                 return None  # The node was reset, or its current config is what needs fixing.
             effects = with_apply_mode(effects, "reboot" if for_any_change else "auto", running.minor)
             reasons = [effect.subject for effect in effects if effect.impact is Impact.REBOOT]

@@ -6,11 +6,11 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
-from talos_stacks.clients.kubernetes.drain import has_workload_pods
+from talos_stacks.clients.kubernetes.drain import has_workload_pods, is_unmanaged, pods_to_evict
 from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
 from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, ReplacementError
 from talos_stacks.clients.kubernetes.nodes import Node
@@ -134,6 +134,25 @@ class MachineNode:
             warn(report, f"{error}; continuing anyway, as the stack file allows")
             self._has_pods_left = True
             await self._leave_load_balancers(await self.read())
+
+    async def require_controllers(self) -> None:
+        """Raise OperationError if a drain would delete a pod that no controller recreates, unless that is allowed."""
+        task, check = self._task, self._task.health_checks.workloads
+        if not task.drain_timeout or not check.is_enabled or is_skipped():
+            return
+
+        async def find(client: Client) -> list[Mapping[str, Any]]:
+            node = await self._find(client)
+            return await pods_to_evict(client, node.name) if node else []
+
+        lost = [pod["metadata"] for pod in await self._with_retries(find) if is_unmanaged(pod)]
+        excluded = check.excluded_namespaces
+        if names := [f"{pod['namespace']}/{pod['name']}" for pod in lost if pod["namespace"] not in excluded]:
+            raise OperationError(
+                f"{label(task.machine)}: was not drained, because no controller would recreate these pods:"
+                f" {join_names(sorted(names), limit=10)}; delete them, or add their namespace to"
+                f" rollout.workloadCheck.excludeNamespaces, and run the command again; to evict them once, set {SKIP}=1"
+            )
 
     async def require_other_replicas(self, *, before_drain: bool = False, kept: Collection[str] = ()) -> None:
         """Raise OperationError if erasing the machine would destroy a Longhorn volume.

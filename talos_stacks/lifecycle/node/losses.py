@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
-from talos_stacks.clients.kubernetes.drain import pods_to_evict
+from talos_stacks.clients.kubernetes.drain import is_unmanaged, pods_to_evict
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.kubernetes.volumes import local_volumes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
@@ -47,7 +47,7 @@ async def find_losses(
         node = await nodes.node_at(api, machine.address, machine.name)
         node = node or Node.of({"metadata": {"name": machine.name}})  # volumes outlive a deleted Node
         pods = await pods_to_evict(api, node.name)
-        lost = {"pods that no controller recreates": [_name(pod) for pod in pods if not _has_controller(pod)]}
+        lost = {"pods that no controller recreates": [_name(pod) for pod in pods if is_unmanaged(pod)]}
         if machine.name in erased:
             lost["local volumes, if their disk is erased or leaves"] = await local_volumes(api, node)
             last = await find_last_replicas(api, [node.name], kept)
@@ -80,10 +80,6 @@ async def read_kept_mounts(machine: Addressable, credentials: Credentials, wait_
 
 def _name(pod: Object) -> str:
     return f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
-
-
-def _has_controller(pod: Object) -> bool:
-    return any(owner.get("controller") for owner in pod["metadata"].get("ownerReferences") or ())
 
 
 def _has_scratch_data(pod: Object) -> bool:

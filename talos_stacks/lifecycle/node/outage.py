@@ -5,7 +5,7 @@
 3. Wait for the health checks, then cordon and drain the Node. Only a Node that is not ready skips this, or a control
    plane while an etcd alarm keeps Kubernetes from writing. An erasure first notes the workloads that have to come back,
    which `NodeRunner` does for every other change.
-4. Before an erasure, check that the node has no last replica of a volume.
+4. Check that no pod lacks a controller, and before an erasure that the node has no last replica of a volume.
 5. For a control plane, take the quorum lock, check quorum again, and hand over the VIP and etcd leadership.
 6. Run the action. If anything up to here fails, uncordon the Node.
 7. Once the node is back, uncordon it, and wait for the health checks.
@@ -73,6 +73,8 @@ _ERASURES = (Disruption.WIPE, Disruption.REJOIN, *_REMOVALS)
 _NO_REPAIRS = (Disruption.UPGRADE, Disruption.WIPE)
 """What cannot end an etcd alarm, unlike a higher quota, a larger disk or the removal of a member."""
 _NO_API = "it is unhealthy and no API server is ready"
+_ISCSI = "iscsi-tools"
+"""The system extension without which Longhorn does not start."""
 
 
 class NodeOutage:
@@ -220,7 +222,7 @@ class NodeOutage:
             await self._wait_for_workload()
         kept = await find_kept_mounts(self._client_pool, self._machine) if disruption is Disruption.REJOIN else []
         if disruption is Disruption.REJOIN and obstacle == _NO_API:
-            self._warn("is erased although it is unknown whether it has the last replica of a volume")
+            await self._require_no_longhorn()
         elif disruption in _ERASURES:
             await self.node.require_other_replicas(before_drain=not obstacle, kept=kept)
         if obstacle:
@@ -228,11 +230,22 @@ class NodeOutage:
             send(ProgramReport(deviating=[self._machine.name]))
             self._warn(f"goes down without {skipped}, because {obstacle}")
             return
+        if is_ready and disruption is not Disruption.REJOIN:  # The others may be repairs.
+            await self.node.require_controllers()
         if disruption in _ERASURES and not self._recovery.is_required(self._machine):
             await self._note_workloads(disruption)
         await self.node.drain()
         if disruption in _ERASURES:
             await self.node.require_other_replicas(kept=kept)
+
+    async def _require_no_longhorn(self) -> None:
+        """Without Kubernetes, only a machine that cannot run Longhorn is known to have no last replica."""
+        if is_skipped() or _ISCSI not in await (await self._client_pool.client(self._machine)).extensions():
+            return
+        raise OperationError(
+            f"{label(self._machine)}: was not erased, because it may have the last replica of a Longhorn volume, and no"
+            f" API server is ready to tell; if its /var has no such replica, or you accept the loss, set {SKIP}=1"
+        )
 
     async def _note_workloads(self, disruption: Disruption) -> None:
         is_removal = disruption in _REMOVALS

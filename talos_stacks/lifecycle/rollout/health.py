@@ -23,12 +23,23 @@ from talos_stacks.health.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.health.polling import Report, WaitOptions, assume, find_failing, label, not_ready, wait, wait_for_api
+from talos_stacks.health.polling import (
+    Report,
+    WaitOptions,
+    assume,
+    find_failing,
+    label,
+    not_ready,
+    retry_unknown,
+    wait,
+    wait_for_api,
+)
 from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.health.pull_retry import retrying_pulls
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import wait_for_configs
-from talos_stacks.lifecycle.node.spec import with_moved
+from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -132,6 +143,19 @@ class HealthProbe:
     async def is_ready(self, node: Node) -> bool:
         """Return whether Talos reports the machine as ready within seconds."""
         return not await not_ready([(node, [READY])], await self._credentials(), wait_options=NODE_PROBE)
+
+    async def has_ready_node(self, nodes: Sequence[Node]) -> bool:
+        """Return whether Kubernetes reports any of the machines as ready. If it does not answer, warn."""
+        from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node  # not needed in a preview
+
+        members, credentials = [NodeRef.of(member) for member in self._members], await self._credentials()
+        for node in nodes:
+            answer = await retry_unknown(partial(has_ready_node, node, members, credentials), self._wait_options)
+            if isinstance(answer, Unknown):
+                return assume(answer, False, self._wait_options.report, "cannot check whether the cluster has a CNI")
+            if answer:
+                return True
+        return False
 
     async def find_vip_holders(self) -> frozenset[str]:
         """Return the control planes that have a VIP now. One that does not respond has none."""

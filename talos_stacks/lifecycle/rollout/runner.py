@@ -294,10 +294,11 @@ class NodeRunner:
         """Another ready node proves that the cluster has a CNI. A kubeadm migration has a stricter gate of its own."""
         if not operation.is_joining or self._topology.migration:
             return False
-        for other in self._topology.controlplanes:
-            if other != operation.node and await self._probe.is_ready(other):
+        others = [other for other in self._topology.controlplanes if other != operation.node]
+        for other in others:
+            if await self._probe.is_ready(other):
                 return True
-        return False
+        return await self._probe.has_ready_node(others)
 
     async def _acquire_slot(self, operation: NodeOperation) -> bool:
         check_quorum = None

@@ -273,8 +273,8 @@ def test_server_is_not_deleted_if_its_successor_lacks_a_source(stack: Deployment
 
 
 @pytest.mark.parametrize("function", ["getImageIds", "getPort"])
-def test_source_that_cannot_be_checked_is_a_warning(stack: Deployment, monkeypatch, function: str) -> None:
-    invoke, warnings = pulumi.runtime.invoke_async, []
+def test_source_that_cannot_be_checked_stops_the_replacement(stack: Deployment, monkeypatch, function: str) -> None:
+    invoke = pulumi.runtime.invoke_async
 
     async def fail(token, *arguments, **options):
         if token.endswith(function):
@@ -282,9 +282,8 @@ def test_source_that_cannot_be_checked_is_a_warning(stack: Deployment, monkeypat
         return await invoke(token, *arguments, **options)
 
     monkeypatch.setattr(pulumi.runtime, "invoke_async", fail)
-    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
-    assert "Instance" in replaced(stack.preview(cluster(bootVolume={"size": 30})))
-    assert "could not check whether the changed servers are possible: no response" in warnings
+    with pytest.raises(pulumi.RunError, match=r"no server was changed.*no response"):
+        stack.preview(cluster(bootVolume={"size": 30}))
 
 
 def test_servers_outlive_their_image_and_their_group(stack: Deployment) -> None:

@@ -31,6 +31,7 @@ class Api:
             ("compute", "/limits"): recorded["8774/v2.1/limits"],
             ("block-storage", "/limits"): recorded["8776/v3/limits"],
         }
+        self.missing_status = 403
         self.server = load("stop-locked")["calls"][0]["answer"]["server"] | {"flavor": {"id": "3"}, "image": ""}
 
     def set(self, **values: int) -> None:
@@ -43,7 +44,7 @@ class Api:
             assert headers == {"X-OpenStack-Nova-API-Version": "2.9"}
             return httpx.Response(200, json={"server": self.server | {"locked": False}})
         answer = self.answers.get((service, path))
-        return httpx.Response(200, json=answer) if answer else httpx.Response(403)
+        return httpx.Response(200, json=answer) if answer else httpx.Response(self.missing_status)
 
 
 def cluster(**worker: Any) -> Any:
@@ -130,7 +131,15 @@ def test_disk_of_a_flavor_cannot_shrink(stack: Deployment, api: Api) -> None:
     assert stack.resource("Instance", "small-controlplane")["outputs"]["flavorName"] == "m1.small"
 
 
-def test_unreadable_quota_does_not_block_a_change(stack: Deployment, api: Api) -> None:
+@pytest.mark.parametrize("change", [LARGER, {"flavor": "m1.large"}])
+def test_quota_that_does_not_answer_stops_a_change(stack: Deployment, api: Api, change: Any) -> None:
+    del api.answers["compute", "/limits"]
+    api.missing_status = 503
+    with pytest.raises(pulumi.RunError, match="run the same command again"):
+        stack.preview(cluster(**change))
+
+
+def test_forbidden_quota_does_not_block_a_change(stack: Deployment, api: Api) -> None:
     del api.answers["compute", "/limits"]
     assert stack.preview(cluster(flavor="m1.large")) == [Step("update", "Instance", WORKER)]
     assert REPLACE in stack.up(cluster(**LARGER))

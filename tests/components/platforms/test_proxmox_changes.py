@@ -347,12 +347,11 @@ def test_unfinished_import_detaches_no_disk(stack, is_first_update):
     assert "scsi4" in attached(stack)
 
 
-def test_disks_change_with_a_warning_without_an_api_token(stack, monkeypatch):
-    warnings = []
-    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+def test_disks_do_not_change_without_an_api_token(stack, monkeypatch):
     monkeypatch.setattr("talos_stacks.components.nodes.proxmox.queries.is_token", lambda token: False)
-    assert stack.up(cluster(diskSize=64)) == [UPDATE]
-    assert "detaches every disk that the stack file does not list" in str(warnings)
+    with pytest.raises(pulumi.RunError, match="detaches every disk that the stack file does not list"):
+        stack.up(cluster(diskSize=64))
+    assert stack.up(cluster()) == []
 
 
 def test_disk_that_was_moved_by_hand_stays_when_a_disk_grows(stack):

@@ -82,6 +82,9 @@ class FakeProbe(HealthProbe):
     async def is_ready(self, node):
         return False
 
+    async def has_ready_node(self, nodes):
+        return False
+
     async def find_unhealthy(self, nodes):
         return frozenset(node.name for node in nodes) & self.unhealthy
 

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.workload.spec import SKIP, HealthChecks
+from talos_stacks.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON, TALOSCTL_CORDON
 from talos_stacks.lifecycle.node.spec import PriorState
@@ -268,3 +268,32 @@ async def test_node_that_alone_degrades_the_storage_goes_down_and_is_awaited(mem
     assert memory["w2"].boots == 1
     assert "HEALTH_WARN" in await refusal(memory, "upgrade", "w1", health_checks=HealthChecks(timeout=1))
     assert memory["w1"].boots == 2
+
+
+@pytest.mark.parametrize("operation", ["config", "reboot", "power cut", "upgrade", "wipe", "removal"])
+async def test_pod_without_a_controller_stops_the_outage_before_the_cordon(memory, operation):
+    memory.kubernetes.add_pod("debug", "w1", owner="")
+    assert "default/debug; delete them" in await refusal(memory, operation, "w1")
+    assert steps(memory) == []
+
+
+@pytest.mark.parametrize(
+    "way_out", ["finished", "terminating", "static", "probe", "excluded", "disabled", "skipped", "no drain", "repair"]
+)
+async def test_pod_without_a_controller_may_be_harmless_or_accepted(memory, monkeypatch, way_out):
+    metadata = {
+        "terminating": {"deletionTimestamp": "2026-01-01T00:00:00Z"},
+        "static": {"annotations": {"kubernetes.io/config.mirror": "1"}},
+        "probe": {"labels": {"app.kubernetes.io/name": "talos-stacks-probe"}},
+    }
+    fields = {
+        "excluded": {"health_checks": HealthChecks(workloads=WorkloadCheck(excluded_namespaces=("default",)))},
+        "disabled": {"health_checks": HealthChecks(workloads=WorkloadCheck(is_enabled=False))},
+        "no drain": {"drain_timeout": 0},
+    }
+    pod = memory.kubernetes.add_pod("debug", "w1", owner="", **metadata.get(way_out, {}))
+    pod["status"]["phase"] = "Succeeded" if way_out == "finished" else "Running"
+    monkeypatch.setenv(SKIP, "1" if way_out == "skipped" else "")
+    memory["w1"].unmet = ("services",) if way_out == "repair" else ()
+    await run(memory, "power cut", "w1", **fields.get(way_out, {}))
+    assert memory.kubernetes.cordoned == ["w1"]

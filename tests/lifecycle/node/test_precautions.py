@@ -5,7 +5,9 @@ from functools import partial
 import pytest
 
 from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos.gen.resources_pb2 import ExtensionStatusSpec
 from talos_stacks.clients.talos.models import Stage
+from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.quorum_lock import cluster_lock
 from talos_stacks.lifecycle.node.spec import PriorState
 from tests.lifecycle.node.outages import (
@@ -304,7 +306,17 @@ async def test_only_a_rejoin_erases_a_node_whose_replicas_are_unknown(memory, ha
     assert steps(memory) == []
     await run(memory, "rejoin", "cp2")
     assert "Reset cp2" in memory.changes
-    assert any("replica" in warning for warning in memory.warnings)
+
+
+async def test_node_that_can_run_longhorn_rejoins_without_kubernetes_only_on_request(memory, monkeypatch):
+    memory["cp2"].unmet = ("services",)
+    memory["cp2"].resources["ExtensionStatuses"] = {"0": ExtensionStatusSpec(metadata={"name": "iscsi-tools"})}
+    memory.fail("get nodes/cp2", HttpError(403))
+    assert f"set {SKIP}=1" in await refusal(memory, "rejoin", "cp2")
+    assert steps(memory) == []
+    monkeypatch.setenv(SKIP, "1")
+    await run(memory, "rejoin", "cp2")
+    assert "Reset cp2" in memory.changes
 
 
 async def test_erasure_without_a_last_replica_does_not_depend_on_the_drain_policy(memory):

@@ -62,7 +62,7 @@ config:
     imageFactory: https://factory.example.net
     allowSchedulingOnControlPlanes: true
     bootstrapNode: cp-01
-    rollout: {applyMode: staged, workersAtOnce: 3, timeout: 900}
+    rollout: {applyMode: staged, workersAtOnce: 3, timeout: 900, healthChecks: [cloudnative-pg]}
     data: {owner: platform}
     architecture: amd64
     manifests:
