@@ -27,6 +27,9 @@ NOT_REACHED = {
     "It needs a node without its images, as in health/test_pulling.py": (
         "talos_stacks/health/pull_retry.py::_PullRetry._restart",
     ),
+    "It needs pods that mount the CA, as in lifecycle/rotation/test_pod_restart.py": (
+        "talos_stacks/lifecycle/rotation/pod_restart.py::_advance",
+    ),
     "It only records that the preflight has passed": ("components/rollout/migration_preflight.py::require_preflight",),
 }
 """The functions with a changing call that no operation of the table makes while all of its calls work."""

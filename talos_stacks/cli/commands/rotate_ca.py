@@ -24,7 +24,8 @@ reboots. The command shows the plan and asks for confirmation.
 It increments `secrets.rotations` in the stack file and runs `up`. You can also edit the counter yourself.
 
 The new CA is saved in the state before any node sees it. All nodes then trust both CAs, switch to the
-new one, and drop the old one. Each phase is verified on all nodes before the next. Nothing reboots.
+new one, and drop the old one. Each phase is verified on all nodes before the next. Nothing reboots,
+but a new Kubernetes CA restarts the pods that mount it, one of each workload at a time.
 Talosconfigs or kubeconfigs signed by the old CA stop working.
 
 After a failure or an interruption, resume with `talos-stacks up`. The counter is only

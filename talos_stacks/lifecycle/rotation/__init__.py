@@ -4,7 +4,8 @@ The new secrets are generated and stored first (``generate``). Each CA is then r
 completes a step before the next one starts (``ca``, ``steps``):
 
 1. Trust the new CA in addition to the old one.
-2. Issue certificates from the new CA, and keep trusting the old one.
+2. Issue certificates from the new CA, and keep trusting the old one. For Kubernetes, restart the pods
+   (``pod_restart``).
 3. Drop the old CA.
 
 The bootstrap token comes last: create its Secret, update every machine config, and delete the old Secrets (``token``).

@@ -78,6 +78,18 @@ class ConfigUpdater:
         """Return the nodes that are not skipped for being in maintenance mode, or unreachable while being removed."""
         return [machine for machine in machines if machine.name not in self._skipped]
 
+    async def needs_change(self, machine: NodeRef, change: Change) -> bool:
+        """Return whether ``apply_change`` would change the node's config."""
+        is_needed = False
+
+        def compare(text: str) -> str:
+            nonlocal is_needed
+            is_needed = change(text) != text
+            return text
+
+        await self.apply_change(machine, compare, "")
+        return is_needed
+
     async def apply_change(self, machine: NodeRef, change: Change, message: str) -> bool:
         """Apply a change until it is read back, and return whether the config had to change.
 

@@ -15,6 +15,7 @@ from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater, credentials
 from talos_stacks.lifecycle.rotation.generate import CaHistory
+from talos_stacks.lifecycle.rotation.pod_restart import PodRestart
 from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step
 from talos_stacks.lifecycle.rotation.token import rotate_token
 from talos_stacks.machine_identity import Roster
@@ -43,7 +44,7 @@ async def rotate(
         async with AsyncExitStack() as stack:
             machines = ConfigUpdater(authorities.talos, leaving, wait_options, roster)
             await machines.connect(stack)
-            rotation = _CaRotation(authorities, control_planes, workers, machines, wait_options)
+            rotation = _CaRotation(authorities, control_planes, workers, machines, wait_options, check)
             # After a lost state was rebuilt, a history repeats the current secret.
             if len(set(authorities.talos)) > 1:
                 await rotation.rotate_talos_ca()
@@ -64,6 +65,7 @@ class _CaRotation:
     workers: Sequence[NodeRef]
     machines: ConfigUpdater
     wait_options: WaitOptions
+    check: WorkloadCheck
 
     async def rotate_talos_ca(self) -> None:
         """Run the three steps. After each, every node must accept clients of the new CA."""
@@ -81,19 +83,30 @@ class _CaRotation:
         A kubelet keeps its client certificate as long as its own machine accepts the CA that signed it. An API server
         that dropped the old CA first would reject every kubelet that has not dropped it yet.
 
-        The workloads are not checked. A pod that has loaded only the old CA fails once the API servers have the new
-        one, on whichever node it runs, so stopping would protect nothing and would leave the rotation half done.
+        A pod that has loaded only the old CA loses the API once the control planes have the new one. So the pods
+        restart right then, and no node's step waits for its workloads.
         """
         pairs = self.authorities.kubernetes
         restart = RollingRestart(
             self.control_planes, self.workers, self.machines, self.wait_options, WorkloadCheck(is_enabled=False)
         )
-        for step in (RotationStep.ACCEPT, RotationStep.ISSUE):
-            await restart.change_all(*_change(step, CaKind.KUBERNETES, pairs))
-        drop = _change(RotationStep.DROP, CaKind.KUBERNETES, pairs)
+        accept, issue, drop = (_change(step, CaKind.KUBERNETES, pairs) for step in RotationStep)
+        await restart.change_all(*accept)
+        await restart.change_control_planes(*issue)
+        await self._restart_pods(drop[0])
+        for worker in self.machines.running(self.workers):
+            await restart.change_worker(worker, *issue)
         for worker in self.machines.running(self.workers):
             await restart.change_worker(worker, *drop)
         await restart.change_control_planes(*drop)
+
+    async def _restart_pods(self, drop: Change) -> None:
+        """The rotation of another secret also comes here, long after the last control plane has dropped the old CA."""
+        control_planes = self.machines.running(self.control_planes)
+        if control_planes and await self.machines.needs_change(control_planes[-1], drop):
+            ca = self.authorities.kubernetes[-1].crt
+            async with self.wait_options.client_pool(self.machines.newest_credentials) as client_pool:
+                await PodRestart(ca, control_planes, client_pool, self.wait_options, self.check).run()
 
     def _running(self) -> list[NodeRef]:
         return self.machines.running((*self.control_planes, *self.workers))

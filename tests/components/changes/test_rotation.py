@@ -23,7 +23,7 @@ def test_ca_rotation_note_includes_the_follow_up():
     assert note.startswith(
         "the Kubernetes CA is rotated on 5 nodes before any other change: all nodes trust the new CA"
     )
-    assert "No node reboots" in note and "restart pods that read the old CA at startup" in note
+    assert "No node reboots" in note and "pods that have the old CA are restarted" in note
 
 
 def test_token_rotation_note_includes_the_follow_up():

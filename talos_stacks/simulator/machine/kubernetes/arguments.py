@@ -90,7 +90,7 @@ def controller_manager(session: BootContext, files: ComponentFiles) -> Arguments
         **{f"node-cidr-mask-size-{family}": str(masks[family]) for family in masks.keys() & _pod_families(session)},
         **NODE_MONITOR_ARGUMENTS,
         "profiling": "false",
-        "root-ca-file": files("accepted-cas.crt"),
+        "root-ca-file": files("ca.crt"),  # only the issuing CA (render_secrets_static_pod.go)
         "service-account-private-key-file": files("service-account.key"),
         "service-cluster-ip-range": ",".join(session.settings.service_subnets),
         "use-service-account-credentials": "true",

@@ -1,0 +1,172 @@
+"""Replace the pods that have read the old Kubernetes CA, one pod of each workload at a time."""
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from enum import IntEnum, auto
+from functools import partial
+from typing import TypeVar
+
+from talos_stacks import progress
+from talos_stacks.clients.kubernetes import Client, nodes
+from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
+from talos_stacks.clients.kubernetes.drain import request_eviction
+from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.clients.kubernetes.pods import all_pods, describe, is_serving, name_of
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.findings import join_names
+from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.health.unmet import Unmet
+from talos_stacks.health.workload.baseline import gather_few
+from talos_stacks.health.workload.selection import field_of
+from talos_stacks.health.workload.spec import SKIP, WorkloadCheck, is_skipped
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rotation import stale_pods
+from talos_stacks.lifecycle.rotation.stale_pods import RESTARTED_FOR, ROOT_CA, Publication
+
+T = TypeVar("T")
+
+_HINT = "fix the cause, and run `talos-stacks up` to resume the rotation"
+
+
+class _Stage(IntEnum):
+    """The order of the restarts. New pods need the CNI and kube-proxy, and then DNS."""
+
+    HOST_NETWORK = auto()
+    SYSTEM = auto()
+    APPLICATIONS = auto()
+    OPERATED = auto()
+    """Several workloads can be one system, as Rook's OSDs are. So these restart one after another."""
+
+
+@dataclass(frozen=True)
+class _Workload:
+    """A controller with stale pods, and how many pods it had and how many of them served before its restart."""
+
+    reference: Reference
+    stage: _Stage
+    count: int
+    serving: int
+
+
+class PodRestart:
+    """The restart for one new CA. It keeps no record, because a pod's age shows whether it has been replaced."""
+
+    def __init__(
+        self,
+        ca: str,
+        control_planes: Sequence[NodeRef],
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
+        check: WorkloadCheck,
+    ) -> None:
+        """All control planes must issue from ``ca``, which is PEM."""
+        self._ca = ca.strip()
+        self._control_planes = control_planes
+        self._client_pool = client_pool
+        self._wait_options = wait_options
+        self._check = check
+
+    async def run(self) -> None:
+        """Restart the workloads, and name the other stale pods. Raises NotReady, KubernetesError and OperationError."""
+        publication = await self._poll(self._read_publication)
+        if not publication.times:
+            return
+        workloads = await self._poll(partial(_find_workloads, publication=publication))
+        for stage in _Stage:
+            restarts = (self._restart(workload, publication) for workload in workloads if workload.stage is stage)
+            results = [await item for item in restarts] if stage is _Stage.OPERATED else await gather_few(restarts)
+            if failures := list(filter(None, results)):
+                hint = f"the old Kubernetes CA is still trusted; to finish without these workloads, set {SKIP}=1"
+                raise OperationError("\n".join([*failures, hint]))
+        if left := [name_of(pod) for pod in await self._poll(all_pods) if publication.is_stale(pod)]:
+            problem = "these pods were not restarted, and may have only the old Kubernetes CA"
+            hint = "restart those that use the Kubernetes API, or reboot their nodes with `talos-stacks reboot`"
+            warn(self._wait_options.report, f"{problem}: {join_names(left, limit=10)}; {hint}")
+
+    async def _read_publication(self, api: Client) -> Publication | Unmet:
+        namespaces = {pod["metadata"]["namespace"] for pod in await all_pods(api) if stale_pods.mounts_ca(pod)}
+        times = {}
+        if namespaces:
+            for item in (await api.get("/api/v1/configmaps", fieldSelector=f"metadata.name={ROOT_CA}"))["items"]:
+                if self._ca in (item.get("data") or {}).get("ca.crt", ""):
+                    times[item["metadata"]["namespace"]] = stale_pods.changed_at(item)
+        if missing := namespaces - times.keys():
+            seen = f"{ROOT_CA} lacks it in {join_names(sorted(missing), limit=3)}"
+            return Unmet(seen, f"see the log of kube-controller-manager, {_HINT}", "the new CA to be published")
+        running_nodes = {node.name for node in await nodes.nodes(api) if node.is_reporting}
+        return Publication(hashlib.sha256(self._ca.encode()).hexdigest()[:16], times, running_nodes)
+
+    async def _restart(self, workload: _Workload, publication: Publication) -> str:
+        """Return why the rotation has to stop, or "". Each pod gets the whole timeout."""
+        self._wait_options.report(progress.activity(self._control_planes[0], f"restarting {workload.reference}"))
+        try:
+            while await self._poll(partial(_advance, workload=workload, publication=publication)):
+                pass
+        except NotReady as error:
+            is_excluded = workload.reference.namespace in self._check.excluded_namespaces
+            if self._check.is_enabled and not is_excluded and not is_skipped():
+                return str(error)
+            warn(self._wait_options.report, f"{workload.reference} did not restart: {error.seen}")
+        return ""
+
+    async def _poll(self, work: Callable[[Client], Awaitable[T | Unmet]]) -> T:
+        control_planes = self._control_planes
+        return await poll_api(self._client_pool, control_planes, control_planes[0], self._wait_options, work)
+
+
+async def _find_workloads(api: Client, publication: Publication) -> list[_Workload]:
+    """Return the workloads with a stale pod. An operator's own kind is left out, because its pods may hold data."""
+    owned = defaultdict(list)
+    for pod in publication.relevant(await all_pods(api)):
+        for reference in controllers_of(pod):
+            owned[reference].append(pod)
+    controllers = Controllers(api)
+    workloads = []
+    claimed: set[str] = set()
+    for reference, pods in owned.items():  # A Deployment comes before its ReplicaSets, and claims their pods.
+        stale = {pod["metadata"]["uid"] for pod in pods if publication.is_stale(pod)} - claimed
+        if stale and reference.group == "apps" and (controller := await controllers.get(reference)):
+            claimed |= stale
+            workloads.append(_Workload(reference, _stage_of(controller), len(pods), sum(map(is_serving, pods))))
+    return workloads
+
+
+def _stage_of(controller: Controller) -> _Stage:
+    if controller.reference.kind == "DaemonSet" and field_of(controller.found, "spec.template.spec.hostNetwork"):
+        return _Stage.HOST_NETWORK
+    if stale_pods.has_operator(controller):
+        return _Stage.OPERATED
+    return _Stage.SYSTEM if controller.reference.namespace == "kube-system" else _Stage.APPLICATIONS
+
+
+async def _advance(api: Client, workload: _Workload, publication: Publication) -> bool | Unmet:
+    """Take a workload's next step and return True, or return False once it has its pods back and none is stale."""
+    reference, controllers = workload.reference, Controllers(api)
+    controller = await controllers.get(reference)
+    if controller is None:
+        return False
+    pods = publication.relevant([pod async for pod in controllers.pods(reference, controller.selector)])
+    wanted = workload.count if controller.wanted is None else min(workload.count, controller.wanted)
+    available = [pod for pod in pods if stale_pods.is_available(pod, controller)]
+    seen = next((describe(pod) for pod in pods if pod not in available), f"it has {len(available)} ready pods")
+    if not any(map(publication.is_stale, pods)):
+        if len(available) >= min(workload.serving, wanted):
+            return False
+    elif workload.serving and stale_pods.can_surge(controller):
+        annotations = field_of(controller.found, "spec.template.metadata.annotations") or {}
+        if annotations.get(RESTARTED_FOR) != publication.digest:
+            template = {"metadata": {"annotations": {RESTARTED_FOR: publication.digest}}}
+            path = f"/apis/apps/v1/namespaces/{reference.namespace}/deployments/{reference.name}"
+            await api.merge(path, {"spec": {"template": template}})
+            return True
+    elif pod := stale_pods.choose_eviction(pods, controller, wanted, publication):
+        obstacle = await request_eviction(api, pod)
+        if not obstacle:
+            return True
+        seen = f"{name_of(pod)} cannot be evicted: {obstacle}"
+    return Unmet(seen, _HINT, f"{reference} to restart with the new Kubernetes CA")
