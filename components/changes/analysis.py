@@ -1,7 +1,7 @@
 """The rules that compare the stack file with the deployed state, in the order in which their results are printed."""
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
 from talos_stacks.clients.talos.manifests import declared, dropped_objects, named_objects
@@ -10,10 +10,12 @@ from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers, is_waived
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
+from talos_stacks.pulumi_state.change_record import ChangeRecord
 
 from . import (
     added_links,
     address_changes,
+    breaking_changes,
     cluster_settings,
     cni,
     contract,
@@ -47,6 +49,11 @@ _WAIVABLE = (
     cni.check_ports_in_use,
     etcd_upgrade.check_version_steps,
     etcd_upgrade.check_applied_arguments,
+    etcd_upgrade.check_patch_release,
+    breaking_changes.waivable_breaking_changes,
+    migration.check_unmanaged_endpoint,
+    node_changes.check_renamed_workers,
+    secrets_encryption.check_removed_providers,
     version_changes.waivable_version_changes,
 )
 
@@ -120,6 +127,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(migration.check_control_plane_first, before_bootstrap=True),
     ChangeRule(migration.check_versions, before_bootstrap=True),
     ChangeRule(migration.check_vip_handover, before_bootstrap=True),
+    ChangeRule(migration.check_unmanaged_endpoint, before_bootstrap=True),
     ChangeRule(held_nodes.check_deployed),
     ChangeRule(held_nodes.check_lockout),
     ChangeRule(check_handover),
@@ -130,6 +138,8 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(address_changes.check_imported_addresses, guards_memberships=True),
     ChangeRule(address_changes.check_vacated_addresses),
     ChangeRule(node_changes.check_reused_addresses, guards_memberships=True),
+    ChangeRule(node_changes.check_renamed_workers),
+    ChangeRule(scheduling.check_default_scheduling),
     ChangeRule(contract.check_contract),
     ChangeRule(contract.check_supported_by_nodes),
     ChangeRule(cluster_settings.check_subnets),
@@ -139,7 +149,9 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(cni.check_cni_change),
     ChangeRule(cni.check_ports_in_use),
     ChangeRule(secrets_encryption.check_secrets_stay_readable),
+    ChangeRule(secrets_encryption.check_removed_providers),
     ChangeRule(disk_encryption.check_disk_keys),
+    ChangeRule(breaking_changes.check_breaking_changes),
     ChangeRule(kubernetes_upgrade.check_upgrade_path),
     ChangeRule(kubernetes_upgrade.check_removed_arguments),
     ChangeRule(talos_upgrade.check_upgrade_path),
@@ -151,14 +163,14 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(secure_boot.check_first_use, before_bootstrap=True),
     ChangeRule(etcd_upgrade.check_version_steps),
     ChangeRule(etcd_upgrade.check_applied_arguments),
+    ChangeRule(etcd_upgrade.check_patch_release),
+    ChangeRule(version_changes.check_breaking_version_changes),
 )
 """The changes that the cluster cannot make. The update stops before it changes anything."""
 
 WARNINGS: tuple[ChangeRule[Finding], ...] = (
-    ChangeRule(migration.check_unmanaged_endpoint, before_bootstrap=True),
     ChangeRule(cluster_settings.check_name),
     ChangeRule(address_changes.check_untried_moves),
-    ChangeRule(node_changes.check_renamed_workers),
     ChangeRule(scheduling.check_control_plane_scheduling),
     ChangeRule(added_links.check_static_address),
     ChangeRule(node_changes.check_retiring_before_import, before_bootstrap=True),
@@ -173,11 +185,9 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(volume_selectors.check_repaired_selectors),
     ChangeRule(volume_selectors.check_lost_volumes),
     ChangeRule(token_issuer.check_new_issuer),
-    ChangeRule(etcd_upgrade.check_patch_release),
     ChangeRule(untested_versions.check_rollback),
     ChangeRule(check_leftover_waivers),
     ChangeRule(secrets_encryption.check_leftover_acceptance),
-    ChangeRule(secrets_encryption.check_removed_providers),
     ChangeRule(create_only.check_architecture),
     ChangeRule(create_only.check_imported_secrets),
     ChangeRule(create_only.check_bootstrap_node),
@@ -192,6 +202,8 @@ NOTES: tuple[ChangeRule[str], ...] = (
     ChangeRule(rotation.describe_rotations),
     ChangeRule(secrets_encryption.describe_next_step),
     ChangeRule(cni.describe_cni_change),
+    ChangeRule(breaking_changes.describe_breaking_changes),
+    ChangeRule(version_changes.describe_kept_behavior),
     ChangeRule(contract.describe_raise),
     ChangeRule(talos_upgrade.describe_unfinished_upgrades),
     ChangeRule(talos_upgrade.describe_upgrades),
@@ -211,6 +223,16 @@ def analyze(change: StackChange, rules: Iterable[ChangeRule[Finding]]) -> list[F
 def describe(change: StackChange) -> list[str]:
     """Return the notes about a change."""
     return list(_run(change, NOTES))
+
+
+def next_record(change: StackChange) -> ChangeRecord:
+    """Return what the state is to remember about an accepted change."""
+    if not change.state.is_bootstrapped:
+        return ChangeRecord(is_complete=True)
+    record = replace(change.state.record, kept=change.observed.kept)
+    record = breaking_changes.remember_values(change, record)
+    record = node_changes.remember_names(change, record)
+    return secrets_encryption.remember_unused_providers(change, record)
 
 
 def _run(change: StackChange, rules: Iterable[ChangeRule[T]]) -> Iterator[T]:

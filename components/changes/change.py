@@ -12,6 +12,7 @@ from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
 from ..nodes.base import PlatformModule
+from .observations import Observations
 
 
 @dataclass(frozen=True)
@@ -27,6 +28,8 @@ class StackChange:
     """The host of each node that is held only because that host is offline."""
     rebuild_obstacles: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """Why such a node cannot be rebuilt on another host, and what helps instead."""
+    observed: Observations = field(default_factory=Observations, kw_only=True)
+    """What the nodes and the secrets have shown."""
 
     @property
     def topology(self) -> Topology:

@@ -75,7 +75,7 @@ def check_applied_arguments(change: StackChange) -> Iterator[Finding]:
 
 
 def check_patch_release(change: StackChange) -> Iterator[Finding]:
-    """Warn about an upgrade from an etcd patch release that is too old for a safe rolling upgrade."""
+    """Reject an upgrade from an etcd patch release that is too old for a safe rolling upgrade."""
     findings = []
     for member in _members(change):
         if member.running is None or member.running not in ETCD_UPGRADE_FROM:
@@ -88,7 +88,7 @@ def check_patch_release(change: StackChange) -> Iterator[Finding]:
             latest = f"upgrade to the latest Talos {talos.contract} first"
             hint = f"set the etcd image to {etcd} or later first" if pinned else latest
             findings.append(_talos_finding(member.final, message, hint))
-    yield from merge_by_node(findings)
+    yield from merge_by_node(replace(finding, check=ETCD_UPGRADE) for finding in findings)
 
 
 def _members(change: StackChange) -> list[_Member]:

@@ -23,6 +23,7 @@ from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, reveal, tokens, urn_name
 from talos_stacks.pulumi_state.begun_update import BegunUpdate
 from talos_stacks.pulumi_state.boot_images import boot_images
+from talos_stacks.pulumi_state.change_record import ChangeRecord
 from talos_stacks.pulumi_state.zones import machine_zones
 from talos_stacks.topology import Topology
 
@@ -179,6 +180,8 @@ class DeployedState(DeployedCluster):
     """All resources of the stack, also those outside the cluster."""
     secret_origins: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The manifest that each Secret of a chart or folder was split from, by ``namespace/name``."""
+    record: ChangeRecord = field(default_factory=ChangeRecord, kw_only=True)
+    """What updates have remembered about earlier changes."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
@@ -211,6 +214,7 @@ class DeployedState(DeployedCluster):
             machine_zones=machine_zones(cluster),
             boot_images=boot_images(cluster),
             begun=BegunUpdate.of(cluster),
+            record=ChangeRecord.of(cluster),
             started_rotations=_rotation_counts({**rotated.outputs, **rotated.inputs} if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
             rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],

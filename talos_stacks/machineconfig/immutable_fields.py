@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
@@ -17,6 +17,8 @@ from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get
+from talos_stacks.topology import Topology
+from talos_stacks.utilities.trees import is_within
 
 _IDENTITY = "nodes with different values cannot discover each other; it must not change in a running cluster"
 _DOMAIN = (
@@ -36,11 +38,8 @@ _TYPE = (
 )
 _NETWORK = "existing pods and Services keep their addresses, splitting the cluster's network; this needs a new cluster"
 _VOLUME = "the volume already exists and is not changed; this needs a wipe of the volume"
-_FILESYSTEM = (
-    "Talos does not format the volume again, and cannot mount it after the next boot; restore the type, or wipe the"
-    " volume, which loses its data"
-)
-_OTHER_PLACE = "the data does not move, so the volume may be an empty one after the next boot; restore the value"
+_FILESYSTEM = "Talos does not format the volume again, and cannot mount it after the next boot unless you wipe it"
+_OTHER_PLACE = "the data does not move, so the volume may be an empty one after the next boot"
 _LAYOUT = "Talos reads it only at creation, so the layout stays as it is; create another volume and copy the data"
 _SMALLER = "Talos never shrinks a logical volume; restore the size, or create another volume and copy the data"
 _OTHER_GROUP = "Talos creates an empty volume in the new group, and the data stays in the old one"
@@ -55,11 +54,8 @@ _WORKER_TAINTS = (
 
 ENCRYPTION_KEYS = ("secretboxEncryptionSecret", "aescbcEncryptionSecret")
 """Keys under ``cluster``. Adding one enables encryption at rest, which is safe if there was none before."""
-_FIELDS: dict[tuple[str, ...], str] = {
-    ("cluster", "network", "podSubnets"): _NETWORK,
-    ("cluster", "network", "serviceSubnets"): _NETWORK,
-    ("cluster", "network", "dnsDomain"): _DOMAIN,
-    ("cluster", "clusterName"): "existing kubeconfigs and talosconfigs keep the old name",
+DNS_DOMAIN = ("cluster", "network", "dnsDomain")
+_SECRETS: dict[tuple[str, ...], str] = {
     ("cluster", "id"): _IDENTITY,
     ("cluster", "secret"): _IDENTITY,
     ("cluster", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca kubernetes`",
@@ -67,8 +63,15 @@ _FIELDS: dict[tuple[str, ...], str] = {
     ("cluster", "aggregatorCA"): "API servers with the old CA reject the new one until all of them have changed",
     ("cluster", "serviceAccount"): "tokens signed with the old key are rejected, including those of running pods",
     **{("cluster", key): "etcd data encrypted with the old key can no longer be read" for key in ENCRYPTION_KEYS},
-    ("machine", "type"): _TYPE,
     ("machine", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca talos`",
+}
+_FIELDS: dict[tuple[str, ...], str] = {
+    ("cluster", "network", "podSubnets"): _NETWORK,
+    ("cluster", "network", "serviceSubnets"): _NETWORK,
+    DNS_DOMAIN: _DOMAIN,
+    ("cluster", "clusterName"): "existing kubeconfigs and talosconfigs keep the old name",
+    **_SECRETS,
+    ("machine", "type"): _TYPE,
     ("machine", "install", "disk"): _DISK,
     ("machine", "install", "diskSelector"): _DISK,
     ("machine", "install", "wipe"): _INSTALLATION,
@@ -82,7 +85,7 @@ _CACHE = ("machine", "features", "imageCache", "localEnabled")
 """The setting that creates the IMAGECACHE volume."""
 _VOLUMES = (_SYSTEM, "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _LOGICAL = "LVMLogicalVolumeConfig"
-_READ_AT_CREATION: dict[str, dict[tuple[str, ...], tuple[object, str]]] = {
+_READ_AT_CREATION: dict[str, dict[Path, tuple[object, str]]] = {
     _SYSTEM: {("filesystem", "xfs"): (None, _VOLUME)},
     "UserVolumeConfig": {
         ("volumeType",): ("partition", _OTHER_PLACE),
@@ -112,6 +115,8 @@ _ENCRYPTED = (
     " (docs/how-to/secrets.md#encrypt-disks)"
 )
 _KEYS = "Talos unlocks the volume with an existing key before it adds new ones, so one of the old keys must stay"
+_BREAKING = {_DOMAIN, _FILESYSTEM, _OTHER_PLACE, _OTHER_GROUP}
+"""The consequences that are more than a change without effect. Subnets, roles and disk keys have their own rules."""
 
 
 @dataclass(frozen=True)
@@ -124,6 +129,21 @@ class ImmutableChange:
     consequence: str
     locks_out: bool = False
     """Whether the node can no longer unlock the volume after its next boot."""
+    old: Any = field(default=None, repr=False, compare=False, kw_only=True)
+    """The value before a change that ``breaks`` something. It may be a secret."""
+    new: Any = field(default=None, repr=False, compare=False, kw_only=True)
+
+    @property
+    def is_secret(self) -> bool:
+        """Whether the field is a secret, which cannot be compared with its placeholder."""
+        return self.setting in _SECRETS or self.setting[0] == ENCRYPTION_KIND
+
+    @property
+    def breaks(self) -> bool:
+        """Whether the change does damage. Removing an encryption key is a step of turning encryption off."""
+        if self.setting[-1] in ENCRYPTION_KEYS:
+            return bool(self.new)
+        return self.is_secret or self.consequence in _BREAKING
 
     @property
     def is_of_volume(self) -> bool:
@@ -138,6 +158,17 @@ class ImmutableChange:
     def __str__(self) -> str:
         """Return a one-line description that contains no config values."""
         return f"{self.location} has changed: {self.consequence}"
+
+
+def is_rotated(setting: Path, topology: Topology) -> bool:
+    """Return whether a setting is a secret that the stack rotates. The rotation rule reports those."""
+    rotations = topology.secrets.rotations
+    counts = {
+        ("machine", "ca"): rotations.talos,
+        ("cluster", "ca"): rotations.kubernetes,
+        ("cluster", "token"): rotations.token,
+    }
+    return any(count and is_within(setting, secret) for secret, count in counts.items())
 
 
 def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ImmutableChange, ...]:
@@ -165,19 +196,19 @@ def immutable_changes(old: Documents, new: Documents) -> tuple[ImmutableChange, 
 def _fields(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
     left, right = as_v1alpha1(old), as_v1alpha1(new)
     for path, consequence in _FIELDS.items():
-        before = get(left, *path)
-        if before != get(right, *path) and (before or path[-1] not in ENCRYPTION_KEYS):
-            yield ImmutableChange(location_of_change(path, old, new), path, consequence)
+        before, after = get(left, *path), get(right, *path)
+        if before != after and (before or path[-1] not in ENCRYPTION_KEYS):
+            yield ImmutableChange(location_of_change(path, old, new), path, consequence, old=before, new=after)
     taints = ("machine", "nodeTaints")
     if get(right, "machine", "type") == "worker" and get(left, *taints) != get(right, *taints):
         yield ImmutableChange(location_of_change(taints, old, new), taints, _WORKER_TAINTS)
 
 
-def location_of_change(field: Path, old: Documents, new: Documents) -> ConfigPath:
+def location_of_change(setting: Path, old: Documents, new: Documents) -> ConfigPath:
     """Return where the new config has a field, or where the old one had it if its document is gone."""
-    title, path = locate_field(field, new)
+    title, path = locate_field(setting, new)
     if title == MAIN and get(new.get(MAIN), *path) is None:
-        title, path = locate_field(field, old)
+        title, path = locate_field(setting, old)
     return ConfigPath(title, path)
 
 
@@ -192,7 +223,8 @@ def _encryption_keys(old: Documents, new: Documents) -> Iterator[ImmutableChange
                 f"{resource} that were encrypted with {name} can no longer be read; restore its secret, and add the"
                 " new one under another name"
             )
-            yield ImmutableChange(ConfigPath(ENCRYPTION_KIND, ("config",)), (ENCRYPTION_KIND, "config"), consequence)
+            location = ConfigPath(ENCRYPTION_KIND, ("config",))
+            yield ImmutableChange(location, (ENCRYPTION_KIND, "config"), consequence, old=previous, new=secret)
 
 
 def has_volume(title: str, old: Documents, new: Documents) -> bool:
@@ -213,7 +245,9 @@ def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
         kind, _, name = title.partition("/")
         before, after = old.get(title) or {}, new.get(title) or {}
         for path, consequence in _layout_changes(title, before, after):
-            yield ImmutableChange(ConfigPath(title, path), (kind, *path), consequence)
+            default, _ = _READ_AT_CREATION.get(kind, {}).get(path, (None, ""))
+            was, becomes = (get(document, *path) or default for document in (before, after))
+            yield ImmutableChange(ConfigPath(title, path), (kind, *path), consequence, old=was, new=becomes)
         if kind in _VOLUMES and (kind != _SYSTEM or name not in _PARTITIONS):
             location = ConfigPath(title, ("encryption",))
             yield from _encryption_changes(kind, location, before.get("encryption"), after.get("encryption"))
@@ -238,7 +272,8 @@ def _layout_changes(title: str, before: Any, after: Any) -> Iterator[tuple[Path,
         yield ("provisioning",), _VOLUME
     elif kind in _VOLUMES and _fixed_settings(old) != _fixed_settings(new) and not _follows_its_disk(old, new):
         # Each boot finds a whole disk by its selector, and a partition by its label.
-        yield ("provisioning",), _OTHER_PLACE if get(after, "volumeType") == "disk" else _VOLUME
+        is_other_disk = get(after, "volumeType") == "disk" and get(old, "diskSelector") != get(new, "diskSelector")
+        yield ("provisioning",), _OTHER_PLACE if is_other_disk else _VOLUME
 
 
 def _member_alternatives(document: Any) -> set[str]:
@@ -258,10 +293,10 @@ def _is_smaller(size: str, other: str) -> bool:
 
 def _partition_encryption(documents: Documents, name: str) -> tuple[ConfigPath, Any]:
     """Return the location and the value of a system partition's encryption, in either format."""
-    title, field = f"{_SYSTEM}/{name}", ("machine", "systemDiskEncryption", _PARTITIONS[name])
+    title, path = f"{_SYSTEM}/{name}", ("machine", "systemDiskEncryption", _PARTITIONS[name])
     if _is_encrypted(encryption := get(documents, title, "encryption")):
         return ConfigPath(title, ("encryption",)), encryption
-    return ConfigPath(MAIN, field), get(documents, MAIN, *field)
+    return ConfigPath(MAIN, path), get(documents, MAIN, *path)
 
 
 def _encryption_changes(kind: str, location: ConfigPath, before: Any, after: Any) -> Iterator[ImmutableChange]:

@@ -59,6 +59,8 @@ class StateResource:
     deleted_with: str = ""
     ignored_inputs: tuple[str, ...] = ()
     """The paths in its option ``ignore_changes``."""
+    was_modified: bool = False
+    """Whether Pulumi has changed it since its creation."""
 
     @classmethod
     def of(cls, entry: Resource) -> "StateResource":
@@ -87,6 +89,7 @@ class StateResource:
             is_imported=bool(entry.get("importID")),
             deleted_with=entry.get("deletedWith") or "",
             ignored_inputs=tuple(ignored),
+            was_modified=entry.get("modified") not in (None, entry.get("created")),
         )
 
     @property

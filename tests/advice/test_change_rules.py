@@ -161,7 +161,7 @@ def test_only_control_plane_is_retired_after_another_has_joined():
     [
         ("cp2", PLATFORM, r"retire (\S+), which erases it, then add renamed"),
         ("w1", VirtualPlatform(), r"restore (\S+), or retire it first, which erases it, and add renamed"),
-        ("w1", PLATFORM, r"to drain and erase the node, retire (\S+) first and add renamed"),
+        ("w1", PLATFORM, r"or retire (\S+), which erases it, and add renamed"),
     ],
     ids=["control plane", "VM", "bare-metal worker"],
 )
@@ -170,7 +170,7 @@ def test_node_gets_another_name_by_retiring(old, platform, pattern):
     stack = deployed(3)
     stack.platform = platform
     stack.node(old)["name"] = "renamed"
-    name = named_in(stack.rejection() or "\n".join(warnings(stack.change())), pattern)
+    name = named_in(stack.rejection(), pattern)
     stack.restore()
     entry = stack.retire(name)
     stack.file["nodes"].append(entry | {"name": "renamed"})

@@ -48,7 +48,7 @@ def test_deleted_entry_of_a_node_stops_the_program_before_its_resources(topology
 
 
 def test_provider_gets_the_removal_settings_of_the_update_that_retires_a_node(topology, state):
-    topology["nodes"][1]["retire"] = True
+    topology["nodes"][1]["retire"] = topology["allowSchedulingOnControlPlanes"] = True
     topology["rollout"] = {"reset": {"systemLabelsToWipe": ["STATE"]}}
     provider = plain(preview(topology).registered["talos-lifecycle", "machines"])
     assert ["STATE"] in json.loads(provider["removal"]).values()

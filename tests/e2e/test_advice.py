@@ -25,6 +25,7 @@ WORKER = "lab-worker-01"
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
+    rehearsal.topology["allowSchedulingOnControlPlanes"] = True
     rehearsal.topology["nodes"] = [rehearsal.node("lab-controlplane-01"), rehearsal.node(WORKER)]
     rehearsal.save()
     with rehearsal.deployed():

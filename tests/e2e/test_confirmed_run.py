@@ -27,7 +27,7 @@ def before_update(rehearsal: Rehearsal, *command: str) -> Iterator[None]:
 
 
 def test_file_saved_after_no_changes_is_not_applied(rehearsal: Rehearsal) -> None:
-    rehearsal.topology = small_cluster("bare-metal")
+    rehearsal.topology = small_cluster("bare-metal") | {"allowSchedulingOnControlPlanes": True}
     rehearsal.save()
     with rehearsal.deployed():
         file, configs = rehearsal.project / f"Pulumi.{rehearsal.stack}.yaml", rehearsal.configurations()

@@ -70,9 +70,11 @@ def assert_converged(cluster: Rehearsal) -> None:
 def test_renaming_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
     node = cluster.topology["nodes"][-1]
     old, node["name"] = node["name"], "lab-worker-renamed"
+    cluster.topology["waivers"] = [{"check": "worker-rename", "reason": "it is drained"}]
     cluster.save()
     touched = {name.split()[1] for name in cluster.steps() if "Stack" not in name}
     node["name"] = old
+    del cluster.topology["waivers"]
     cluster.save()
     assert touched == {"lab-worker-02", "lab-worker-renamed"}
 
@@ -207,7 +209,11 @@ def test_renamed_worker_is_not_reset(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
     cluster.node("lab-worker-01")["name"] = "lab-worker-renamed"
     cluster.save()
-    assert "lab-worker-renamed renames lab-worker-01 (127.0.10.21), which keeps running" in preview_diagnostics(cluster)
+    assert "lab-worker-renamed renames lab-worker-01 (127.0.10.21), which keeps running" in cluster.up(fails=True)
+    cluster.topology["waivers"] = [{"check": "worker-rename", "reason": "it is drained"}]
+    cluster.save()
     cluster.up()
+    del cluster.topology["waivers"]
+    cluster.save()
     assert removal_events(cluster, since) == []
     assert_converged(cluster)

@@ -66,6 +66,7 @@ def test_scaleway_ports_are_open_only_for_updates_and_resets(tmp_path):
         lab.pulumi("destroy", "--preview-only", "--ignore-protect")
         assert "port-opened" not in {entry["event"] for entry in lab.journal()[since:]}
 
+        lab.topology["allowSchedulingOnControlPlanes"] = True
         lab.node(WORKER)["retire"] = True
         lab.save()
         lab.up("--refresh")

@@ -43,6 +43,7 @@ def lab(tmp_path_factory):
     project["runtime"]["options"]["virtualenv"] = str(without_the_checkout(folder / "venv"))
     (rehearsal.project / "Pulumi.yaml").write_text(yaml.safe_dump(project))
     rehearsal.topology["nodes"] = [rehearsal.node("lab-controlplane-01"), rehearsal.node(WORKER)]
+    rehearsal.topology["allowSchedulingOnControlPlanes"] = True
     rehearsal.topology["secrets"] = {"importFrom": "machineSecrets"}
     rehearsal.save()
     rehearsal.start()

@@ -40,6 +40,7 @@ def stack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehearsal
     """A control plane node with DHCP and a worker without. The lab has not started."""
     monkeypatch.setenv("CI", "")  # in CI, no lock is known to be stale
     rehearsal = Rehearsal(tmp_path)
+    rehearsal.topology["allowSchedulingOnControlPlanes"] = True
     rehearsal.topology["nodes"] = [server(CONTROL_PLANE, 11), server(WORKER, 21, dhcp=False)]
     rehearsal.write()
     yield rehearsal

@@ -85,6 +85,7 @@ def test_upgrade_reboots_every_node_including_the_endpoints(remote):
 @pytest.mark.exhaustive
 def test_talos_ca_is_rotated_and_a_worker_retires(remote):
     remote.topology["secrets"] = {"generate": True, "rotations": {"talos": 1}}
+    remote.topology["allowSchedulingOnControlPlanes"] = True
     remote.node("w-1")["retire"] = True
     remote.write()
     remote.up()

@@ -24,6 +24,7 @@ REBOOTS = "machine: {env: {REVERT_ME: '1'}}\n"
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     lab = Rehearsal(tmp_path_factory.mktemp("revert"))
+    lab.topology["allowSchedulingOnControlPlanes"] = True
     lab.topology["nodes"] = [lab.node(CONTROL_PLANE), lab.node(WORKER)]
     lab.topology["rollout"] = {"timeout": 60, "tryTimeout": 10}
     lab.save()
@@ -127,6 +128,7 @@ def test_killed_move_back_is_finished(lab: Rehearsal) -> None:
 def test_killed_rename_is_undone(lab: Rehearsal, is_recorded: bool) -> None:
     files, applied = snapshot(lab), len(lab.journal("configuration"))
     lab.node(WORKER)["name"] = "renamed"
+    lab.topology["waivers"] = [{"check": "worker-rename", "reason": "it is drained"}]
     lab.write()
 
     def is_reached(progress: Progress) -> bool:

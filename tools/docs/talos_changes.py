@@ -9,13 +9,19 @@ from tools.docs.formatting import code_block, sentence, table
 
 _INTRODUCTION = """# What each Talos version changes
 
-Some behavior comes with the Talos version, whatever your contract is. `preview`, `up` and `rehearse` warn about each
-change that affects a node which the update upgrades. A held node gets its warnings when you end the hold.
-The warning disappears once you have either kept the old behavior or accepted the change.
+Some behavior comes with the Talos version, whatever your contract is. The tables say what an update does about each
+change that affects a node which it upgrades. A held node is checked when you end the hold.
+
+- **Keeps:** The node's config gets the setting that keeps the old behavior, and so do nodes that you add later. The
+  Pulumi state remembers this, so only the commands that read the state show the setting. It stays until you set your
+  own value or waive the change. The update stops instead if the setting conflicts with a patch, or if a node with DHCP
+  cannot be asked for its time servers.
+- **Stops:** The preview fails until you have kept the old behavior or accepted the change.
+- **Warns:** The upgrade continues, because the change affects few clusters, and the preview cannot tell which.
 
 ## Keep the old behavior
 
-Add the patch from the warning in the same update as the upgrade. Do not add it earlier, because the old Talos version
+Add the patch from the message in the same update as the upgrade. Do not add it earlier, because the old Talos version
 may reject or drop it.
 
 If other stacks of the project stay on the old version, put the patch into `patches/stack/NAME/`, which
@@ -40,8 +46,8 @@ def blocks() -> Iterator[str]:
         if talos not in SUPPORT:
             yield _UNTESTED
         if rows:
-            cells = ((f"`{row.id}`", row.affects, sentence(row.effect), _remedy(row)) for row in rows)
-            yield table(("ID", "Affects", "Change", "What to do"), cells)
+            cells = ((f"`{row.id}`", row.affects, sentence(row.effect), _reaction(row), _remedy(row)) for row in rows)
+            yield table(("ID", "Affects", "Change", "The update", "What to do"), cells)
             for row in rows:
                 if row.volumes:
                     yield f"For `{row.id}` and a volume of the stack file, add this template to `patches/role/ROLE/`:"
@@ -50,7 +56,15 @@ def blocks() -> Iterator[str]:
             yield _WITHOUT_CHANGES
 
 
+def _reaction(row: VersionChange) -> str:
+    if row.keeping_patches:
+        return "Keeps"
+    return "Stops" if row.breaks else "Warns"
+
+
 def _remedy(row: VersionChange) -> str:
+    if row.keeping_patches:
+        return "Nothing. Nodes get the setting before their reboot."
     if row.advice:
         text = sentence(row.advice)
     elif row.volumes:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.deployed.kept_behavior import with_kept_behavior
 from talos_stacks.deployed.talos_platforms import on_machine_platforms
 from talos_stacks.deployed.zones import in_machine_zones
 from talos_stacks.findings import FindingsError, plural
@@ -83,7 +84,7 @@ class PreparedStack:
         if errors := tuple(_secret_errors(self.plan, state)):
             raise _stack_error(self.file, errors)
         known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
-        plan = on_machine_platforms(in_machine_zones(self.plan, state), state)
+        plan, _ = with_kept_behavior(on_machine_platforms(in_machine_zones(self.plan, state), state), state)
         return replace(self, plan=plan, bundle=state.bundle, values=state.config, secret_values=known)
 
     def patches(self, node: Node) -> tuple[Patch, ...]:

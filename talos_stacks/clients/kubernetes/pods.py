@@ -8,12 +8,14 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client
+from talos_stacks.clients.kubernetes.objects import list_items
 from talos_stacks.utilities.masking import masked_line
 
 Pod = Mapping[str, Any]
 
 _STARTING = ("ContainerCreating", "PodInitializing")
 _FINISHED_PHASES = frozenset({"Succeeded", "Failed"})
+_PAGE_SIZE = 500
 _MAX_MESSAGE = 200  # characters
 _SHORT_RUN = timedelta(seconds=60)
 _MARGIN = timedelta(seconds=3)
@@ -30,6 +32,16 @@ async def pods_on(client: Client, node: str) -> list[Pod]:
     """Return the pods of one Node."""
     listed = (await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))["items"]
     return [pod for pod in listed if pod["spec"].get("nodeName") == node]
+
+
+async def host_path_users(client: Client) -> dict[str, list[str]]:
+    """Return the pods that mount each path of their node, as ``namespace/name``."""
+    users: dict[str, list[str]] = {}
+    async for pod in list_items(client, "/api/v1/pods", _PAGE_SIZE):
+        for volume in (pod["spec"].get("volumes") or ()) if is_active(pod) else ():
+            if path := (volume.get("hostPath") or {}).get("path"):
+                users.setdefault(path, []).append(f"{pod['metadata']['namespace']}/{pod['metadata']['name']}")
+    return users
 
 
 def failure(pod: Pod) -> str:

@@ -90,6 +90,12 @@ async def read_routes(client: Client) -> set[tuple[str, str]]:
     return {(_prefix(spec.destination), str(_address(spec.gateway.ip) or "")) for spec in listed.values()}
 
 
+async def read_time_servers(client: Client) -> list[str]:
+    """Return the time servers in use, whether they come from the config, DHCP, the platform or Talos's default."""
+    listed = await read_specs(client, "network", "TimeServerStatuses.net", specs.TimeServerStatusSpec)
+    return [server for spec in listed.values() for server in spec.ntp_servers]
+
+
 async def read_specs(client: Client, namespace: str, kind: str, spec: type[M]) -> dict[str, M]:
     """Return the decoded resources of a type by ID. ``kind`` is the type without ``.talos.dev``. Raises TalosError."""
     listed = await client.resources(namespace, f"{kind}.talos.dev")

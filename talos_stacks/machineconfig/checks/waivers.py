@@ -13,10 +13,18 @@ from talos_stacks.topology import Topology, Waiver
 from talos_stacks.topology.claims import SHARED_WITH_STACK
 
 TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
+BREAKING_CHANGE = "breaking-change"
+ENCRYPTION_PROVIDER = "encryption-provider"
+UNMANAGED_ENDPOINT = "unmanaged-endpoint"
+WORKER_RENAME = "worker-rename"
 CHANGE_CHECKS = {
     TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
     CNI_CHANGE: "Reject a change of the CNI or of kube-proxy in a running cluster.",
     ETCD_UPGRADE: "Reject a change of the etcd version that a running cluster cannot take.",
+    BREAKING_CHANGE: "Reject a change that breaks a volume, the cluster's DNS or the trust between its parts.",
+    ENCRYPTION_PROVIDER: "Reject removing an encryption provider that older Secrets may still need.",
+    UNMANAGED_ENDPOINT: "Reject stopping a kubeadm control plane before the endpoint leads to its successor.",
+    WORKER_RENAME: "Reject renaming a worker, whose pods would restart without a drain.",
     **SUMMARIES,
 }
 """The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""

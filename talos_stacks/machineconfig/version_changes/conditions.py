@@ -9,7 +9,7 @@ from talos_stacks.machineconfig.firewall import RuleSet
 from talos_stacks.machineconfig.link_settings import LINK_KINDS, link_settings
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import always_uses_rbac
+from talos_stacks.releases.talos_features import always_uses_rbac, keeps_empty_search_domains
 
 MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
 SEARCH_DOMAINS = ("machine", "network", "searchDomains")
@@ -17,6 +17,8 @@ NAMESERVERS = ("machine", "network", "nameservers")
 NO_DEFAULT_DOMAIN = ("machine", "network", "disableSearchDomain")
 TIME_SERVERS = ("machine", "time", "servers")
 FLEX_VOLUME_FOLDER = "/usr/libexec/kubernetes"
+DEFAULT_TIME_SERVER = "time.cloudflare.com"
+NRI_FOLDERS = ("/var/run/nri", "/run/nri")
 NRI_PLUGIN = "io.containerd.nri.v1.nri"
 _ETCD_CLIENT_PORT, _ETCD_HTTP_PORT = 2379, 2383
 _KEEP_DEFAULT_DHCP = ("LinkAliasConfig", "Layer2VIPConfig")
@@ -97,12 +99,17 @@ def filesystems_with_default_mount(final: FinalConfig) -> list[Document]:
 
 
 def inherits_search_domains(final: FinalConfig) -> bool:
-    """Return whether the node runs DHCPv4, and sets no search domains.
+    """Return whether the node runs DHCPv4, and sets no search domains."""
+    domains = final.find(*SEARCH_DOMAINS)
+    is_cleared = domains == [] and keeps_empty_search_domains(final.topology.talos_of(final.node))
+    return not (domains or is_cleared) and uses_dhcp(final)
+
+
+def uses_dhcp(final: FinalConfig) -> bool:
+    """Return whether the node runs DHCPv4.
 
     Talos also runs DHCP on ports that the config does not mention. That counts only if the node gets its address so.
     """
-    if final.find(*SEARCH_DOMAINS) is not None:
-        return False
     links = [link for link in link_settings(final.configuration) if not link.is_ignored]
     if any(link.dhcp for link in links):
         return True

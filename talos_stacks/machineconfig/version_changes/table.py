@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.version_changes.model import VersionChange
 from talos_stacks.releases.versions import Contract
 
 NO_SEARCH_DOMAINS = "{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}"
+TIME_SERVER_NTS = "time-server-nts"
 INSECURE_MOUNT = "mount: {secure: false}"
 # When Talos merges two documents of a volume, it erases the selector and the size unless the later one repeats them.
 _INSECURE_VOLUME = (
@@ -84,6 +85,7 @@ _TALOS_1_13 = (
     # controllers/block/internal/volumes/volumeconfig/user_volumes.go
     VersionChange(
         id="volume-nosuid",
+        breaks=True,
         affects="User and existing volumes that do not set `mount.secure`, except directories",
         applies=lambda final: bool(conditions.filesystems_with_default_mount(final)),
         volumes=conditions.filesystems_with_default_mount,
@@ -93,6 +95,7 @@ _TALOS_1_13 = (
     # controllers/network/resolver_merge.go
     VersionChange(
         id="nameserver-families",
+        breaks=True,
         affects="Nodes with nameservers, but with none in one of their IP families",
         applies=conditions.lacks_nameserver_of_a_family,
         effect="the nameservers of the other IP family, from DHCP, the platform or the defaults, are no longer used",
@@ -121,9 +124,11 @@ _TALOS_1_14 = (
     # controllers/network/operator/internal/dhcpparse/dhcp4.go, and resolver_merge.go
     VersionChange(
         id="dhcp-search-domains",
-        affects="Nodes that use DHCP and set no search domains",
+        breaks=True,
+        affects="Nodes that use DHCP and set no search domains. Talos 1.14.0 cannot keep the old behavior.",
         applies=conditions.inherits_search_domains,
         effect="the search domains from DHCP are applied, and pods inherit them, which can break their DNS lookups",
+        keeping_patches=(NO_SEARCH_DOMAINS,),
         patch=NO_SEARCH_DOMAINS,
         conflicts=(
             (conditions.NAMESERVERS, "set `network.nameservers` in the stack file instead of"),
@@ -134,6 +139,7 @@ _TALOS_1_14 = (
     # controllers/block/internal/volumes/volumeconfig/user_volumes.go
     VersionChange(
         id="volume-noexec",
+        breaks=True,
         affects="User, existing and external volumes that do not set `mount.secure`, also those of the stack file",
         applies=lambda final: bool(conditions.volumes_with_default_mount(final)),
         volumes=conditions.volumes_with_default_mount,
@@ -144,11 +150,16 @@ _TALOS_1_14 = (
     ),
     # controllers/network/timeserver_config.go
     VersionChange(
-        id="time-server-nts",
-        affects="Nodes without time servers in their config",
+        id=TIME_SERVER_NTS,
+        breaks=True,
+        affects="Nodes that use Talos's default time server",
         applies=conditions.has_default_time_server,
         effect="unless DHCP or the platform names a time server, the default one needs NTS, and the boot waits for time"
         " sync where a network blocks NTS or intercepts NTP",
+        keeping_patches=(
+            f"{{machine: {{time: {{servers: [{conditions.DEFAULT_TIME_SERVER}]}}}}}}",
+            f"{{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {{servers: [{conditions.DEFAULT_TIME_SERVER}]}}}}",
+        ),
         advice="to keep plain NTP, set `network.timeServers: [time.cloudflare.com]`, before or with the upgrade",
         before_boot=before_boot.with_time_servers,
     ),
@@ -162,6 +173,7 @@ _TALOS_1_14 = (
     ),
     VersionChange(
         id="etcd-http-firewall",
+        breaks=True,
         affects="Control plane nodes whose firewall accepts by default, and restricts port 2379 but not 2383",
         applies=conditions.leaves_etcd_http_port_open,
         effect="etcd also listens on port 2383, which no firewall rule restricts",
@@ -178,16 +190,21 @@ _TALOS_1_14 = (
     # pkg/machinery/constants, and system/services/kubelet.go
     VersionChange(
         id="flex-volume-folder",
-        affects="Nodes with an inline manifest or a kubelet mount that names the folder",
+        breaks=True,
+        affects="Nodes whose config names the folder, or all nodes if a pod mounts it",
         applies=conditions.uses_flex_volume_folder,
+        host_paths=(conditions.FLEX_VOLUME_FOLDER,),
         effect=f"{conditions.FLEX_VOLUME_FOLDER} no longer exists, so pods that mount it do not start",
         advice="remove that mount, in an update before the upgrade",
     ),
     # hack/cri-plugin.part
     VersionChange(
         id="containerd-nri",
-        affects="Nodes that do not configure NRI",
+        breaks=True,
+        affects="Nodes that do not configure NRI, if a pod mounts its socket",
         applies=conditions.has_default_nri,
+        host_paths=conditions.NRI_FOLDERS,
+        needs_pod=True,
         effect="containerd enables NRI, with which a pod that mounts its socket can change other containers",
         patch="{apiVersion: v1alpha1, kind: CRICustomizationConfig, name: no-nri,"
         f" content: 'plugins.\"{conditions.NRI_PLUGIN}\".disable = true'}}",
@@ -222,6 +239,7 @@ _TALOS_1_15 = (
     # hack/release.toml and hack/modules-amd64.txt on the main branch of August 2026
     VersionChange(
         id="ipvs-modules",
+        breaks=True,
         affects="Nodes that do not load `ip_vs`, if kube-proxy runs in IPVS mode",
         applies=conditions.lacks_ipvs_module,
         in_cluster=conditions.runs_ipvs_proxy,
@@ -239,6 +257,7 @@ _TALOS_1_15 = (
     # The release notes of siderolabs/extensions v1.15.0
     VersionChange(
         id="nvidia-open-driver",
+        breaks=True,
         affects="Nodes with the extension `nonfree-kmod-nvidia-lts`",
         applies=conditions.has_nonfree_nvidia_lts,
         effect="the Image Factory installs NVIDIA's open LTS driver in place of the proprietary one, and that driver"
@@ -255,11 +274,15 @@ VERSION_CHANGES: Mapping[Contract, tuple[VersionChange, ...]] = {
     Contract(1, 15): _TALOS_1_15,
 }
 """The changes of each minor version that a supported one can be upgraded to."""
-SUMMARIES = {
-    row.id: f"Warn before an upgrade to Talos {talos}: {row.effect}."
-    for talos, rows in VERSION_CHANGES.items()
-    for row in rows
-}
+
+
+def _summary(talos: Contract, row: VersionChange) -> str:
+    if row.keeping_patches:
+        return f"Keep the old behavior in an upgrade to Talos {talos}, where otherwise {row.effect}."
+    return f"{'Reject' if row.breaks else 'Warn before'} an upgrade to Talos {talos}: {row.effect}."
+
+
+SUMMARIES = {row.id: _summary(talos, row) for talos, rows in VERSION_CHANGES.items() for row in rows}
 """The summary of each row as a check, by id."""
 
 

@@ -17,6 +17,13 @@ def time_protocol(session: BootContext) -> str:
     return "NTS" if releases.minor(session.entry.version) >= releases.SECURE_TIME else "NTP"
 
 
+def time_servers(session: BootContext) -> list[str]:
+    """Return the servers of the config, or Talos's default. The lab's DHCP names none."""
+    field = section(session.settings.machine.get("time"))
+    ntp = section(session.settings.document("TimeSyncConfig").get("ntp"))
+    return list(field.get("servers") or ntp.get("servers") or ["time.cloudflare.com"])
+
+
 def is_synchronized(session: BootContext) -> bool:
     """Return whether the clock is synchronized. NTS does not fall back to NTP (internal/pkg/ntp in Talos)."""
     is_blocked = session.fault("nts-blocked") and time_protocol(session) == "NTS"

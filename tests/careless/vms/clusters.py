@@ -41,6 +41,7 @@ class VmCluster(Cluster):
     def topology(self, recipient: str = "") -> Json:
         topology = super().topology(recipient)
         del topology["backup"], topology["network"]["interface"]
+        topology["allowSchedulingOnControlPlanes"] = len(self.control_planes) == len(self.addresses)
         topology["network"]["nameservers"] = [f"{NETWORK}.1"]
         topology["platform"] = {
             "kind": "proxmox",

@@ -9,7 +9,7 @@
 # The stack file
 pod subnets: {stack: {network.podSubnets: [10.200.0.0/16]}, expect: [IDENTITY], rejected: true}
 service subnets: {stack: {network.serviceSubnets: [10.112.0.0/12]}, expect: [IDENTITY], rejected: true}
-DNS domain: {stack: {network.dnsDomain: other.local}, expect: [IDENTITY]}
+DNS domain: {stack: {network.dnsDomain: other.local}, expect: [IDENTITY], rejected: true}
 cluster name: {stack: {name: other}, expect: [IDENTITY]}
 endpoint: {stack: {endpoint: "https://api.example.net:6443"}, rejected: true}
 Talos patch release: {stack: {versions.talos: NEXT_TALOS_PATCH}, expect: [UPGRADE]}
@@ -28,7 +28,7 @@ VIP: {stack before: {endpoint: "https://api.example.net:6443"}, stack: {endpoint
 certificate names: {stack: {apiServer.certSANs: [api.example.net]}}
 single sign-on: {stack: {apiServer.oidc: {issuer: "https://login.example.net", clientId: kubernetes}}, expect: [SERVICE]}
 encryption at rest: {stack before: {apiServer.encryption: reads}, stack: {apiServer.encryption: writes}, expect: [SERVICE]}
-no encryption at rest: {stack before: {apiServer.encryption: reads}, stack: {apiServer.encryption: none}}
+no encryption at rest: {stack before: {apiServer.encryption: reads}, stack: {apiServer.encryption: none}, rejected: true}
 scheduling on control planes: {stack: {allowSchedulingOnControlPlanes: true}, expect: [LIVE, SERVICE]}
 firewall: {stack: {firewall: {talosApi: [10.8.0.0/24], kubernetesApi: [10.8.0.0/24]}}, expect: [LIVE], pods: blocks every port}
 Talos API access: {stack: {talosAccess: {on-call: "os:operator"}}}

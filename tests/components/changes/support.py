@@ -2,11 +2,12 @@
 
 import json
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, describe
+from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, describe, next_record
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes.bare_metal import BareMetal
 from talos_stacks.components.nodes.base import PlatformMessages
@@ -121,6 +122,13 @@ def change_of(
     """Return the change from the ``deployed`` plan, by default the lab's, to the edited stack file."""
     state = read_state(deployed_resources(deployed or lab_plan(start=start), **state_options))
     return StackChange(state, lab_plan(edit, patches, start), PLATFORM, imported)
+
+
+def after(change: StackChange, edit: Edit = unchanged) -> StackChange:
+    """Return the change to an edited stack file, once an accepted change has been deployed."""
+    assert errors(change) == []
+    state = replace(read_state(deployed_resources(change.plan)), record=next_record(change))
+    return StackChange(state, lab_plan(edit), PLATFORM)
 
 
 def errors(change: StackChange) -> list[str]:

@@ -105,8 +105,7 @@ def test_rotated_ca_is_left_to_the_rotation_rule(report, patches):
     old = render(lab_plan(patches=patches), replace(bundle, k8s=bundle.k8s_aggregator))
     assert report(old, lab_plan(lambda cluster: cluster["secrets"].update(rotations={"kubernetes": 1}), patches)) == []
     assert {line.partition("): ")[2] for line in report(old, lab_plan(patches=patches))} == {
-        "KubeAPIServerCAConfig:issuingCA",
-        "KubeAPIServerCAConfig:acceptedCAs[0]",
+        "KubeAPIServerCAConfig:acceptedCAs[0]"
     }
 
 

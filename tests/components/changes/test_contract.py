@@ -41,7 +41,7 @@ def test_proven_raise_is_accepted(since: int) -> None:
     ids=["no record", "record of another stack", "record of an earlier raise", "record after a change by hand"],
 )
 def test_change_by_hand_is_rejected_and_names_the_command(edit: Edit) -> None:
-    (error,) = errors_for(edit, deployed=lab_plan(versions(contract=OLDER_CONTRACT)))
+    error, *_ = errors_for(edit, deployed=lab_plan(versions(contract=OLDER_CONTRACT)))
     assert f"; restore {OLDER_CONTRACT}, and run `talos-stacks raise-contract`" in error
 
 

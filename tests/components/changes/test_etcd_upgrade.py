@@ -97,11 +97,11 @@ def test_new_control_plane_with_an_older_etcd_is_rejected():
     assert "gives cp-4 etcd v3.6, which is older than the running etcd v3.7 and cannot join it" in error
 
 
-def test_upgrade_from_an_early_patch_release_warns():
+def test_upgrade_from_an_early_patch_release_is_rejected():
     recent, early = (change_of(TALOS_1_14, start=CONTRACT_1_13, talos=talos) for talos in ("v1.13.9", "v1.13.0"))
-    assert errors(recent) == errors(early) == other_warnings(recent) == []
-    (warning,) = other_warnings(early)
-    assert warning.endswith("before v3.6.11, which etcd advises against; upgrade to the latest Talos v1.13 first")
+    assert errors(recent) == other_warnings(recent) == []
+    (error,) = errors(early)
+    assert error.endswith("which etcd advises against; upgrade to the latest Talos v1.13 first [etcd-upgrade]")
 
 
 @pytest.mark.parametrize("is_older", [True, False])

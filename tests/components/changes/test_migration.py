@@ -9,7 +9,7 @@ from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledT
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.releases.compatibility import MIGRATION_TALOS
-from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged, warnings
+from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged
 from tests.topology import stacks
 from tests.topology.stacks import valid
 from tests.versions import DEFAULT, KUBERNETES, NEXT_KUBERNETES_PATCH
@@ -73,14 +73,15 @@ def test_worker_cannot_join_before_any_talos_control_plane(has_another):
 
 
 @pytest.mark.parametrize("has_pool", [False, True])
-def test_stopping_a_server_behind_an_unnamed_load_balancer_has_a_warning(has_pool):
+def test_stopping_a_server_behind_an_unnamed_load_balancer_is_rejected(has_pool):
     cluster = stacks.cluster(ROOT / "Pulumi.takeover.yaml")
     del cluster["kubeadm"]["nodes"][1]["server"]
     if not has_pool:
         del cluster["platform"]["loadBalancerPool"]
     state = DeployedState(removed_kubeadm_nodes={"master-1"})
-    found = warnings(StackChange(state, make_plan(cluster, patches=ROOT / "patches"), PLATFORM))
-    assert ["stops master-3 without" in warning for warning in found] == ([] if has_pool else [True])
+    found = errors(StackChange(state, make_plan(cluster, patches=ROOT / "patches"), PLATFORM))
+    found = [error for error in found if error.endswith("[unmanaged-endpoint]")]
+    assert ["stops master-3 without" in error for error in found] == ([] if has_pool else [True])
 
 
 def test_migrated_nodes_get_no_note():

@@ -10,6 +10,7 @@ from talos_stacks.topology import load
 from tests.components.changes.support import (
     PLATFORM,
     VirtualPlatform,
+    after,
     change_of,
     combined,
     deployed_resources,
@@ -20,6 +21,7 @@ from tests.components.changes.support import (
     notes,
     notes_for,
     read_state,
+    waive,
     warnings,
     without,
 )
@@ -49,7 +51,10 @@ from tests.e2e.support.small import small_cluster
             " retire it, set `retire: true` there and run `up`",
         ),
         (
-            without("lab-worker-01", "lab-worker-02"),
+            combined(
+                without("lab-worker-01", "lab-worker-02"),
+                lambda cluster: cluster.update(allowSchedulingOnControlPlanes=True),
+            ),
             "nodes: lab-worker-01 (127.0.10.21) and lab-worker-02 (127.0.10.22) are missing, but are workers of this",
         ),
         (
@@ -127,14 +132,14 @@ def test_node_index_in_a_path_counts_retiring_nodes():
     assert error.startswith("nodes[3].role: controlplane is not the role that lab-worker-01")
 
 
-def test_renamed_worker_keeps_its_machine_with_a_warning():
-    change = change_of(edit_node(4, name="lab-worker-2x"))
-    assert errors(change) == [] and notes(change) == []
-    assert warnings(change) == [
-        "nodes[4].name: lab-worker-2x renames lab-worker-02 (127.0.10.22), which keeps running: its pods restart"
-        " without a drain, and the Node lab-worker-02 is deleted; to drain and erase the node, retire lab-worker-02"
-        " first and add lab-worker-2x in the next update"
-    ]
+def test_renamed_worker_needs_a_waiver_but_its_revert_does_not():
+    rename = edit_node(4, name="lab-worker-2x")
+    (error,) = errors_for(rename)
+    assert error.startswith("nodes[4].name: lab-worker-2x renames lab-worker-02 (127.0.10.22), which keeps running")
+    waived = change_of(combined(rename, waive("worker-rename")))
+    assert warnings(waived) == notes(waived) == []
+    revert = after(waived)
+    assert errors(after(revert, rename)) == [error]
 
 
 def test_renamed_worker_cannot_become_a_control_plane():

@@ -1,12 +1,16 @@
 """The defaults that depend on the list of nodes."""
 
+from dataclasses import replace
+
 import pytest
 
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.pod_impact import pod_impacts
+from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
 from tests.components.changes.support import (
     change_of,
     combined,
+    errors,
     errors_for,
     lab_plan,
     network,
@@ -34,18 +38,26 @@ def retire(*names):
 
 
 @both_forms
-def test_first_worker_warns_until_the_key_is_set(start):
+def test_first_worker_is_rejected_until_the_key_is_set(start):
     deployed = lab_plan(NO_WORKERS, start=start)
-    (warning,) = warnings_for(unchanged, deployed=deployed, start=start)
-    assert warning.startswith(f"{KEY}: now defaults to false, because the stack has a worker, which taints lab-control")
-    assert warning.endswith(f"set `{KEY}: true`")
+    (error,) = errors_for(unchanged, deployed=deployed, start=start)
+    assert error.startswith(f"{KEY}: is not set, so the first worker taints lab-control")
     assert warnings_for(scheduling(True), deployed=deployed, start=start) == []
+    assert errors_for(scheduling(False), deployed=deployed, start=start) == []
 
 
 @both_forms
-def test_last_worker_that_retires_warns(start):
-    (warning,) = warnings_for(retire(*WORKERS), start=start)
-    assert warning.startswith(f"{KEY}: now defaults to true") and warning.endswith(f"set `{KEY}: false`")
+def test_last_worker_retires_only_once_the_key_is_set(start):
+    (error,) = errors_for(retire(*WORKERS), start=start)
+    assert error.startswith(f"{KEY}: is not set, so without workers, ordinary pods would start to run on")
+    assert warnings_for(combined(retire(*WORKERS), scheduling(True)), start=start) == []
+
+
+def test_revert_of_the_key_or_of_an_unfinished_join_passes():
+    assert errors_for(unchanged, deployed=lab_plan(scheduling(True))) == []
+    change = change_of(retire(*WORKERS))
+    joining = BegunUpdate(dict.fromkeys(WORKERS, Targets()), is_unfinished=True)
+    assert errors(replace(change, state=replace(change.state, begun=joining))) == []
 
 
 def test_key_warns_only_if_it_takes_nodes_away():

@@ -13,6 +13,7 @@ from tests.checkout import ROOT
 from tests.components.changes.support import (
     PLATFORM,
     Edit,
+    after,
     change_of,
     deployed_resources,
     errors,
@@ -114,11 +115,21 @@ def test_plaintext_provider_cannot_be_removed_while_it_writes():
     ("old", "new", "contract", "provider"),
     [("writes", None, CONTRACT, "identity"), *(("reads", "none", it, "secretbox key2") for it in ("v1.13", CONTRACT))],
 )
-def test_removing_a_read_only_provider_gets_a_warning(old, new, contract, provider):
-    change = encryption(old, new, contract=contract)
-    assert errors(change) == []
-    (warning,) = warnings(change)
-    assert f"removes {provider}: Secrets that were written with it become unreadable; restore the previous" in warning
+def test_removing_a_read_only_provider_needs_a_waiver(old, new, contract, provider):
+    (error,) = errors(encryption(old, new, contract=contract))
+    assert f"removes {provider}: Secrets that were written with it become unreadable; restore the previous" in error
+    waived = encryption(old, new, contract=contract, waivers=[{"check": "encryption-provider", "reason": "rewritten"}])
+    assert errors(waived) == warnings(waived) == []
+
+
+def test_provider_can_be_removed_again_only_until_it_has_written():
+    def mode(value):
+        return lambda cluster: cluster.update(apiServer={"encryption": value})
+
+    reads = encryption("none", "reads")
+    assert errors(after(reads, mode("none"))) == []
+    reads_again = after(after(reads, mode("writes")), mode("reads"))
+    assert "[encryption-provider]" in str(errors(after(reads_again, mode("none"))))
 
 
 def test_enabling_before_talos_1_14_requires_acceptance():
@@ -212,7 +223,7 @@ def own_entries(folder: Path, lists: dict[str, str]) -> Plan:
         (("main next",), ("next",), "list secretbox next first, keep secretbox main after it"),
         (("main", "main identity"), ("main",), "list identity first, keep secretbox main after it"),
         (("main", "main identity"), ("main", "identity main"), ""),
-        (("main", "identity main"), ("main",), ""),
+        (("main", "identity main"), ("main",), "[encryption-provider]"),
     ],
 )
 def test_own_providers_change_in_steps_that_keep_every_resource_readable(tmp_path, old, new, hint):
@@ -263,7 +274,7 @@ def test_every_control_plane_reads_a_resource_with_a_key_before_one_writes_with_
     ("old", "names"),
     [({"secrets": "c", "configmaps": "c b"}, "configmaps"), ({"secrets configmaps": "c b"}, "Secrets and configmaps")],
 )
-def test_warning_about_a_removed_key_names_every_resource(tmp_path, old, names):
-    (warning,) = warnings(own_change(tmp_path, old, {"secrets configmaps": "c"}))
-    assert f"removes secretbox b: {names} that were written" in warning
-    assert f"unless all {names} have been rewritten" in warning
+def test_error_for_a_removed_key_names_every_resource(tmp_path, old, names):
+    (error,) = errors(own_change(tmp_path, old, {"secrets configmaps": "c"}))
+    assert f"removes secretbox b: {names} that were written" in error
+    assert f"or rewrite all {names} and waive this" in error

@@ -1,15 +1,16 @@
-"""The warnings about what a new Talos minor version changes on a node."""
+"""What a new Talos minor version changes on a node."""
 
 import re
 import shutil
 from copy import deepcopy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import Any
 
 import pytest
-from talos_stacks.components.changes.analysis import WARNINGS, analyze
+from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
 from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.observations import Observations
 
 from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.machineconfig import make_plan
@@ -30,6 +31,7 @@ CONTROL_PLANE_PATCH = "controlplane/70-x.yaml"
 BOTH, CONTROL_PLANE, WORKER = ("cp1", "w1"), ("cp1",), ("w1",)
 CP1, W1 = BARE_METAL["nodes"]
 
+NRI_POD = {"/var/run/nri/nri.sock": ["default/plugin"]}
 DHCP = {"network__interface": None, "network__vip": None, "network__gateway": None}
 VOLUMES = {
     "nodes": [CP1, W1 | {"disks": {"local": {"serial": "S2"}}}],
@@ -122,7 +124,7 @@ CASES = {
 
 @pytest.fixture
 def upgrade(tmp_path):
-    """A function that returns the upgrade of a stack to a minor version. Its plan has passed all checks."""
+    """A function that returns the upgrade of a stack to a minor version. No old behavior is kept."""
     numbers = count()
 
     def change(stack, minor=14, contract=None, running=None):
@@ -139,13 +141,15 @@ def upgrade(tmp_path):
         cluster["network"] = {key: value for key, value in cluster["network"].items() if value is not None}
         plan = make_plan(cluster, patches=write(root, stack.files))
         state = read_state(deployed_resources(plan, talos=running or RELEASES[minor - 1]))
-        return StackChange(state, plan, PLATFORM)
+        names = {node.name for node in plan.topology.nodes}
+        observed = Observations(host_paths=NRI_POD, not_kept=dict.fromkeys(ROWS, names))
+        return StackChange(state, plan, PLATFORM, observed=observed)
 
     return change
 
 
 def found(change, check):
-    return [finding for finding in analyze(change, WARNINGS) if finding.check == check]
+    return [finding for finding in analyze(change, (*ERRORS, *WARNINGS)) if finding.check == check]
 
 
 def nodes(change, check):
@@ -167,7 +171,9 @@ def test_every_upgrade_has_a_table_and_every_row_a_case():
 @pytest.mark.parametrize("check", CASES)
 def test_row_appears_only_with_its_condition_and_until_the_user_chooses(upgrade, check):
     affected, names, unaffected = CASES[check]
-    assert nodes(upgrade(affected, MINORS[check]), check) == names
+    change = upgrade(affected, MINORS[check])
+    assert nodes(change, check) == names
+    assert any(finding.check == check for finding in analyze(change, ERRORS)) is ROWS[check].breaks
     assert nodes(upgrade(unaffected, MINORS[check]), check) == ()
 
 
@@ -190,7 +196,6 @@ def test_advised_patch_works_as_pasted_under_the_old_and_the_new_contract(upgrad
 def test_cleared_search_domains_keep_the_nameservers_of_the_stack_file(upgrade):
     (warning,) = found(upgrade(Stack(DHCP)), "dhcp-search-domains")
     assert str(warning).startswith("versions.talos: v1.14.2 changes cp1 and w1: the search domains from DHCP are")
-    assert_documented("talos-version-warning", str(warning))
     change = upgrade(pasted(Stack(DHCP), warning.hint))
     (resolver,) = change.render(change.topology.node("w1")).configuration.of_kind("ResolverConfig")
     assert resolver.values["searchDomains"] == {"domains": []}
@@ -201,6 +206,20 @@ def test_hint_names_the_field_that_conflicts_with_the_patch(upgrade):
     stack = patched("machine: {network: {disableSearchDomain: true}}", **DHCP)
     (warning,) = found(upgrade(stack), "dhcp-search-domains")
     assert f"and remove machine.network.disableSearchDomain at patches/{PATCH}:1" in warning.hint
+
+
+@pytest.mark.parametrize(
+    ("host_paths", "checks"),
+    [
+        ({"/var/run/nri-other": ["a/b"], "/usr": ["a/b"]}, set()),
+        ({"/run/nri": ["a/b"]}, {"containerd-nri"}),
+        ({"/usr/libexec/kubernetes/kubelet-plugins/volume/exec": ["a/b"]}, {"flex-volume-folder"}),
+        (None, {"containerd-nri", "flex-volume-folder"}),
+    ],
+)
+def test_upgrade_stops_only_for_pods_that_mount_a_changed_folder_or_are_unknown(upgrade, host_paths, checks):
+    change = replace(upgrade(Stack()), observed=Observations(host_paths=host_paths))
+    assert {finding.check for finding in analyze(change, ERRORS)} == checks
 
 
 def test_own_search_domains_are_a_choice(upgrade):
@@ -219,6 +238,7 @@ def test_patch_for_an_encrypted_volume_of_the_stack_file_changes_only_its_mount(
 
 def test_volume_of_a_patch_is_changed_in_that_patch(upgrade):
     (warning,) = found(upgrade(patched(volume())), "volume-noexec")
+    assert_documented("talos-version-error", str(warning))
     assert "volume own is mounted with noexec" in warning.message
     assert f"set `mount: {{secure: false}}` in its UserVolumeConfig at patches/{PATCH}:1" in warning.hint
     assert nodes(upgrade(patched(volume(mount={"secure": False}))), "volume-noexec") == ()
@@ -234,7 +254,7 @@ def test_patch_for_a_canary_reaches_no_node_whose_version_rejects_it(upgrade):
 @pytest.mark.parametrize(("minor", "running"), [(14, "v1.14.1"), (14, RELEASES[14]), (13, RELEASES[14])])
 def test_update_without_a_new_minor_version_has_no_row(upgrade, minor, running):
     change = upgrade(Stack(DHCP), minor, running=running)
-    assert [finding for finding in analyze(change, WARNINGS) if finding.check in SUMMARIES] == []
+    assert [finding for finding in analyze(change, (*ERRORS, *WARNINGS)) if finding.check in SUMMARIES] == []
 
 
 def test_each_node_gets_the_rows_from_its_own_version_on(upgrade):

@@ -402,6 +402,28 @@ class TimeStatusSpec(_message.Message):
 Global___TimeStatusSpec: _TypeAlias = TimeStatusSpec  # noqa: Y015
 
 @_typing.final
+class TimeServerStatusSpec(_message.Message):
+    """network: TimeServerStatuses.net.talos.dev, id "timeservers"."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NTP_SERVERS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def ntp_servers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        ntp_servers: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ntp_servers", b"ntp_servers"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___TimeServerStatusSpec: _TypeAlias = TimeServerStatusSpec  # noqa: Y015
+
+@_typing.final
 class ExtensionStatusSpec(_message.Message):
     """runtime: ExtensionStatuses.runtime.talos.dev, a layer of the running image. The layer "schematic" holds its ID."""
 

@@ -1,11 +1,13 @@
 """The resources about the kernel's links, addresses and routes (pkg/machinery/resources/network)."""
 
+import json
 from collections.abc import Iterator
 from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
+from talos_stacks.simulator.machine.time_sync import time_servers
 
 
 def _network(session: ResourceContext) -> KernelNetwork:
@@ -37,6 +39,12 @@ def _routes(session: ResourceContext) -> Iterator[Item]:
         yield Item.of(f"{family}/{gateway}/{destination}/1024", spec, dst=destination, gateway=gateway)
 
 
+def _time_servers(session: ResourceContext) -> Iterator[Item]:
+    servers = time_servers(session)
+    spec = specs.TimeServerStatusSpec(ntp_servers=servers)
+    yield Item("timeservers", spec.SerializeToString(), json.dumps({"timeServers": servers}))
+
+
 def _prefix(address: IPv4Interface | IPv6Interface) -> specs.NetIPPrefix:
     return specs.NetIPPrefix(ip=address.packed, prefix_length=address.network.prefixlen)
 
@@ -50,4 +58,11 @@ NETWORK = (
         "AddressStatuses.net.talos.dev", "network", ("address", "addresses"), _addresses, columns=_ADDRESS_COLUMNS
     ),
     ResourceType("RouteStatuses.net.talos.dev", "network", ("route", "routes"), _routes, columns=_ROUTE_COLUMNS),
+    ResourceType(
+        "TimeServerStatuses.net.talos.dev",
+        "network",
+        ("timeserver", "timeservers"),
+        _time_servers,
+        columns=(("Timeservers", "{.timeServers}"),),
+    ),
 )
