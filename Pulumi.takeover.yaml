@@ -30,8 +30,7 @@ config:
       applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41
       network: { id: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c11, subnet: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c12 }
       loadBalancerPool: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c13
-    backup: # an etcd snapshot is taken before the first node joins; create your own key with `talos-stacks etcd key`
-      recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]
+    backup: # an etcd snapshot is taken before the first node joins
       to: s3://backups/takeover
     waivers:
       - { check: open-security-groups, reason: a firewall follows once the old machines are gone }

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from talos_stacks.findings import Finding
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipient, check_recipients
+from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
@@ -53,8 +53,7 @@ def validate_stack(
     if source := secrets_source(topology, project, secrets):
         errors += source.errors
         warnings += source.warnings
-    errors += (*check_recipients(topology.backup), *preflight_errors(topology, project))
-    warnings += check_own_recipient(topology.backup, secrets.get(IDENTITY))
+    errors += (*check_recipients(topology), *preflight_errors(topology, project))
     warnings += credential_warnings(plan)
     warnings += missing_argument_warnings(plan, project)
     return Validation(plan, with_misplaced(certain, errors), tuple(warnings), source)

@@ -15,6 +15,7 @@ from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
 from talos_stacks.utilities import masking
+from talos_stacks.utilities.pipeline import is_pipeline
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
 from tests.without_lab import without_lab
@@ -129,6 +130,24 @@ def no_violation(cluster: "Lab") -> Iterator[None]:
     """Assert that the test violates none of the simulator's invariants."""
     yield
     assert cluster.events("violation") == []
+
+
+@pytest.fixture(scope="session", autouse=True)
+def snapshots_outside_the_checkout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Keep the automatic snapshots of this process out of the checkout, as a lab does, and let them work in CI."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("talos_stacks.lifecycle.snapshots.settings.DEFAULT_FOLDER", tmp_path_factory.mktemp("backups"))
+        patch.setattr("talos_stacks.lifecycle.snapshots.storage.is_pipeline", lambda: False)
+        patch.setattr("talos_stacks.lifecycle.snapshots.precaution.RETRY_DELAYS", (0, 0, 0))
+        yield
+
+
+@pytest.fixture
+def default_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Undo ``snapshots_outside_the_checkout``, on a workstation. A test may set the variable CI."""
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.settings.DEFAULT_FOLDER", "backups")
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.storage.is_pipeline", is_pipeline)
+    monkeypatch.delenv("CI", raising=False)
 
 
 @pytest.fixture(autouse=True)

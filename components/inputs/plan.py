@@ -11,7 +11,6 @@ import pulumi
 from talos_stacks.deployed.known_findings import KnownFindings, split_findings
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
@@ -222,7 +221,7 @@ def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSou
 
 
 def _validated_secrets(config: pulumi.Config) -> dict[str, str]:
-    keys = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, IDENTITY)
+    keys = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY)
     return {key: value for key in keys if (value := config.get(key)) is not None}
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import shlex
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import pulumi
 
@@ -12,11 +12,11 @@ from talos_stacks.findings import Finding
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.errors import MissingKeyError, SnapshotError
 from talos_stacks.lifecycle.snapshots.origin import fingerprints
 from talos_stacks.lifecycle.snapshots.ownership import format_cas, has_other_cas
 from talos_stacks.lifecycle.snapshots.revision import revisions_after, revisions_after_any_restore, with_new_revision
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
@@ -26,6 +26,7 @@ from ..inputs.project_folder import project_folder
 from ..runtime.confirmed_inputs import bind_input
 
 _INPUT = "the snapshot in bootstrap.recoverFrom"
+_MANUAL = "docs/reference/recovery.md#create-a-cluster-from-a-snapshot"
 
 
 @dataclass(frozen=True)
@@ -34,21 +35,17 @@ class Recovery:
 
     source: str
     storage: SnapshotStorage
-    identity: pulumi.Output[str]
+    identity: str = field(repr=False)
     is_finished: bool = False
     """The state has recorded the bootstrap, so the snapshot need not exist anymore."""
 
     @classmethod
-    def from_topology(
-        cls, topology: Topology, config: pulumi.Config, *, is_finished: bool = False
-    ) -> "Recovery | None":
+    def from_topology(cls, topology: Topology, own: OwnKeys, *, is_finished: bool = False) -> "Recovery | None":
         """Return the recovery that the topology requests, or None if etcd starts empty."""
         if topology.bootstrap_given is None:
             return None
-        folder = project_folder()
-        storage = storage_for(topology.backup, folder) if topology.backup else SnapshotStorage("", folder)
-        identity = pulumi.Output.secret(config.get_secret(IDENTITY) or "")
-        return cls(topology.bootstrap_given.recover_from, storage, identity, is_finished)
+        storage = storage_for(topology, project_folder())
+        return cls(topology.bootstrap_given.recover_from, storage, own.identity, is_finished)
 
     async def check(self, secrets: SecretsSource | None = None) -> None:
         """Raise ``pulumi.RunError`` if the snapshot cannot be read, decrypted or verified.
@@ -58,11 +55,13 @@ class Recovery:
         """
         try:
             with self.storage.reading(self.source) as file:
-                snapshot = SnapshotFile(file, await self._age_identity())
+                snapshot = SnapshotFile(file, self.identity)
                 database = await asyncio.to_thread(snapshot.check)
         except SnapshotError as error:
             message = f"cannot be restored: {error}"
             hint = "remove the key to start with an empty etcd"
+            if isinstance(error, MissingKeyError):
+                hint = f"import the machine secrets of the snapshot's cluster ({_MANUAL}), or {hint}"
             raise validation_error(
                 [str(Finding.at(("bootstrap", "recoverFrom"), self.source, message, hint))]
             ) from None
@@ -70,14 +69,14 @@ class Recovery:
         if problem := _describe_other_secrets(snapshot.cas, secrets):
             hint = (
                 "import the machine secrets of the snapshot's cluster, or Kubernetes cannot decrypt its Secrets"
-                " (docs/reference/recovery.md#create-a-cluster-from-a-snapshot)"
+                f" ({_MANUAL})"
             )
             pulumi.log.warn(str(Finding.at(("bootstrap", "recoverFrom"), self.source, problem, hint)))
 
     async def start(self, node: Node, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Restore the snapshot on the bootstrap node. Raises NotReady, TalosError or SnapshotError."""
         with self.storage.reading(self.source) as file:
-            snapshot = SnapshotFile(file, await self._age_identity())
+            snapshot = SnapshotFile(file, self.identity)
             database = await asyncio.to_thread(snapshot.check)
             bind_input(_INPUT, database.sha256)
             pulumi.log.info(f"{node.name}: starting etcd from {self.source} (sha256 {database.sha256[:16]})")
@@ -88,7 +87,7 @@ class Recovery:
     async def resume(self, node: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Require that the existing etcd on a node has started from the snapshot. Raises NotReady or SnapshotError."""
         with self.storage.reading(self.source) as file:
-            snapshot = SnapshotFile(file, await self._age_identity())
+            snapshot = SnapshotFile(file, self.identity)
             await asyncio.to_thread(snapshot.check)
             expected = revisions_after_any_restore(snapshot)
         await self._finish(node, expected, credentials, wait_options)
@@ -105,9 +104,6 @@ class Recovery:
                 f"bootstrap.recoverFrom: {running.problem}; to keep that data, remove the key; to replace it with the"
                 f" snapshot, run `{command}`, and then `talos-stacks up`"
             )
-
-    async def _age_identity(self) -> str:
-        return await self.identity.future() or ""
 
 
 def _describe_other_secrets(snapshot_cas: frozenset[str], secrets: SecretsSource | None) -> str:

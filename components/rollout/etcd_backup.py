@@ -15,7 +15,8 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup, snapshot_before
+from talos_stacks.lifecycle.snapshots.precaution import Precaution
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
 from talos_stacks.topology import Topology
 
 from ..changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
@@ -28,35 +29,40 @@ _NEVER_REPAIRS = frozenset((MIGRATION, KUBERNETES_UPGRADE))
 """The steps that need a working etcd anyway."""
 
 
-async def protect_steps(steps: Sequence[str], topology: Topology, state: DeployedState) -> None:
-    """Warn about a missing ``backup``, also in a preview, or take the snapshot for the steps that have no gate.
+async def protect_steps(steps: Sequence[str], topology: Topology, state: DeployedState, own: OwnKeys) -> None:
+    """Check the storage, also in a preview, and take the snapshot for the steps that have no gate.
 
-    Raises ``pulumi.RunError`` if the snapshot cannot be stored.
+    Raises ``pulumi.RunError`` if the snapshot cannot be stored, or would be lost with a pipeline's job.
     """
-    if not steps:
+    program = current_program()
+    program.snapshot_keys = own
+    target = _target(topology) if steps else None
+    if target is None or program.instructions.is_deletion_check:
         return
-    description = " and the ".join(steps)
-    if topology.backup is None:
-        _warn_of_missing_backup(description)
-    elif not _GATED_STEPS.issuperset(steps) and not pulumi.runtime.is_dry_run():
-        try:
-            current_program().is_snapshot_settled = await snapshot_before(
-                description,
-                topology,
-                _control_planes(state),
-                admin_candidates(state),
-                project_folder(),
-                _wait_options(topology),
-            )
-        except SnapshotError as error:
-            raise pulumi.RunError(str(error)) from None
+    is_due = not _GATED_STEPS.issuperset(steps) and not pulumi.runtime.is_dry_run()
+    if not (is_due or target.storage.is_lost_with_job):
+        return
+    precaution = Precaution(
+        step=" and the ".join(steps),
+        target=target,
+        control_planes=_control_planes(state),
+        candidates=admin_candidates(state),
+        wait_options=_wait_options(topology),
+        needs_etcd=_NEVER_REPAIRS.issuperset(steps),
+    )
+    try:
+        await precaution.require_lasting_storage()
+        if is_due:
+            program.has_snapshot = await precaution.take()
+    except SnapshotError as error:
+        raise pulumi.RunError(str(error)) from None
 
 
 def kubernetes_snapshot_gate(
     steps: Sequence[str], topology: Topology, state: DeployedState, credentials: pulumi.Output[Credentials]
 ) -> pulumi.ResourceHookBinding | None:
     """Return the gate of the Kubernetes resource, or None if it needs no snapshot."""
-    if topology.backup is None or KUBERNETES_UPGRADE not in steps:
+    if topology.backup is False or KUBERNETES_UPGRADE not in steps:
         return None
 
     async def back_up(_: pulumi.ResourceHookArgs) -> None:
@@ -76,27 +82,26 @@ async def back_up_etcd(
     *,
     before: str,
 ) -> None:
-    """Save a snapshot, or warn that there is no ``backup``, unless this update has done so. Raises SnapshotError."""
+    """Save a snapshot, unless this update has done so. Raises SnapshotError."""
     program = current_program()
-    if program.is_snapshot_settled:
-        return
-    if topology.backup is None:  # The node runs another version than the state says.
-        _warn_of_missing_backup(before)
-        return
-    program.is_snapshot_settled = await snapshot_before(
-        before,
-        topology,
-        control_planes,
-        [credentials],
-        project_folder(),
-        wait_options,
-        can_repair=before not in _NEVER_REPAIRS,
-    )
+    if not program.has_snapshot and (target := _target(topology)):
+        precaution = Precaution(
+            step=before,
+            target=target,
+            control_planes=control_planes,
+            candidates=[credentials],
+            wait_options=wait_options,
+            needs_etcd=before in _NEVER_REPAIRS,
+        )
+        program.has_snapshot = await precaution.take()
 
 
-def _warn_of_missing_backup(step: str) -> None:
-    pulumi.log.warn(describe_missing_backup(step))
-    current_program().is_snapshot_settled = True
+def _target(topology: Topology) -> SnapshotTarget | None:
+    """Return None if the stack opts out, or has no key yet because this update creates its cluster."""
+    if topology.backup is False:
+        return None
+    target = SnapshotTarget.of(topology, project_folder(), current_program().snapshot_keys or OwnKeys())
+    return target if target.recipients else None
 
 
 def _control_planes(state: DeployedState) -> list[NodeRef]:

@@ -10,6 +10,7 @@ from pulumi.runtime import settings
 from .instructions import Instructions
 
 if TYPE_CHECKING:
+    from talos_stacks.lifecycle.snapshots.settings import OwnKeys
     from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
     from talos_stacks.topology.stackfile.origins import ValueOrigins
 
@@ -23,8 +24,10 @@ class ProgramRegistry:
     cluster_name: str | None = None
     foundation: "tuple[FoundationSettings, FoundationNetwork | None] | None" = None
     """The settings of the foundation, and its network."""
-    is_snapshot_settled: bool = False
-    """Whether this update has stored its etcd snapshot, or has warned that the stack has no ``backup``."""
+    has_snapshot: bool = False
+    """Whether this update has stored its etcd snapshot."""
+    snapshot_keys: "OwnKeys | None" = None
+    """The stack's keys for that snapshot, once the state has been read."""
     folder: Path | None = None
     """The project's folder, once it is known."""
     origins: "ValueOrigins | None" = None

@@ -14,9 +14,11 @@ from functools import partial
 
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.deployed.destroy_resets import require_resets
+from talos_stacks.deployed.destroy_snapshot import DestroySnapshot
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.machine_identity import Roster
 from talos_stacks.pulumi_cli.engine import Engine
 from talos_stacks.pulumi_cli.invocation import is_enabled, is_partial_update
@@ -30,7 +32,7 @@ from talos_stacks.topology import Topology, load
 
 _WITHOUT_TOPOLOGY = (
     "the stack's config has no talos-stacks:cluster, so no gateway port is opened, and the routes to the nodes and the"
-    " locks of their machines were not checked"
+    " locks of their machines were not checked; an etcd snapshot goes to the default folder, and a CI job takes none"
 )
 
 
@@ -82,6 +84,8 @@ class CheckedDestroy:
     """The bare-metal nodes that have answered the check."""
     environment: Mapping[str, str] = field(default_factory=dict)
     """The variables that `talos-stacks destroy` would set for the resets."""
+    snapshot: DestroySnapshot | None = None
+    """What the first deletion must save. The check cannot, because it also runs in a preview."""
 
 
 def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
@@ -105,7 +109,7 @@ def check_destroy(name: str, provider_id: str) -> CheckedDestroy:
         if not ignores_protection:
             _require_unprotected(resources, skips_protected=skips_protected)
         return _check_cluster(engine, resources)
-    except (PortForwardError, FindingsError) as error:
+    except (PortForwardError, FindingsError, SnapshotError) as error:
         raise OperationError(f"nothing was destroyed: {error}") from None
     except PulumiError as error:
         raise OperationError(str(error)) from None
@@ -152,7 +156,7 @@ def _cluster_and_dependents(resources: Iterable[StateResource]) -> set[str]:
 def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
     stack = engine.stack
     cluster = port_forwards.configured_cluster(stack)
-    topology = load(cluster) if cluster is not None else None
+    topology = load(cluster, stack=stack.short_name) if cluster is not None else None
     warnings = [] if topology else [_WITHOUT_TOPOLOGY]
     destroy_checks.reject_migration(topology)
     deployed = destroy_checks.require_own_cluster(stack, topology, resources)
@@ -166,9 +170,11 @@ def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
         # This may be the preview, so it only tries the credential.
         asyncio.run(port_forwards.open_since(topology, {gateway.secret_name: secret}, resources))
         ports = SharedPorts(partial(PortKeeper.open, engine, cluster, secret, is_update=False))
+    if snapshot := DestroySnapshot.of(stack, topology, resources, deployed):
+        asyncio.run(snapshot.check())
     resets.record(stack, warnings.append)
     roster = destroy_checks.expected_machines(resources, deployed)
-    return CheckedDestroy(roster, ports, warnings, resets.answering, resets.environment)
+    return CheckedDestroy(roster, ports, warnings, resets.answering, resets.environment, snapshot)
 
 
 def _check_machines(stack: PulumiStack, topology: Topology | None, resources: StateIndex) -> list[str]:

@@ -42,8 +42,10 @@ from talos_stacks.machine_identity import Roster
 from talos_stacks.pulumi_cli.invocation import UNKNOWN_COMMAND, invocations
 from talos_stacks.pulumi_state import tokens, urn_name, urn_type
 from talos_stacks.utilities.masking import add_credentials, add_secrets
+from talos_stacks.utilities.once import Once
 
 if TYPE_CHECKING:
+    from talos_stacks.deployed.destroy_snapshot import DestroySnapshot
     from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 
 T = TypeVar("T")
@@ -81,6 +83,8 @@ class Plugin(Provider):
         self._require_own_vm: Callable[[str], Awaitable[None]] | None = None
         self._reset_variables: Mapping[str, str] = os.environ
         self._reset_guard: ResetGuard | None = None
+        self._save_cluster: Callable[[], Awaitable[None]] | None = None
+        self._snapshot: DestroySnapshot | None = None
 
     async def check_config(self, request: CheckRequest) -> CheckResponse:
         """Accept the configuration unchanged."""
@@ -122,6 +126,7 @@ class Plugin(Provider):
         self._reset_variables = checked.environment
         self._roster = checked.roster
         self._open_ports = checked.ports.opened
+        self._snapshot = checked.snapshot
 
     async def invoke(self, request: InvokeRequest) -> InvokeResponse:
         """Remember the VMs that this update will delete, to check each after its node's removal."""
@@ -200,6 +205,9 @@ class Plugin(Provider):
         await self._interruptible(self._delete(request.urn, state))
 
     async def _delete(self, urn: str, state: Mapping[str, Any]) -> None:
+        if self._snapshot:
+            self._save_cluster = self._save_cluster or Once(partial(self._take_snapshot, self._snapshot, urn))
+            await self._save_cluster()
         is_membership = urn_type(urn) == tokens.MEMBERSHIP
         if is_membership and CONTROL_PLANES_TO_RESET in self._reset_variables and self._reset_guard is None:
             from talos_stacks.deployed.destroy_record import write_from_provider  # these are slow to import
@@ -210,6 +218,17 @@ class Plugin(Provider):
             await resource_of(urn).delete(state, self._call(urn))
         if is_membership and self._require_own_vm:
             await self._require_own_vm(urn_name(urn))
+
+    async def _take_snapshot(self, snapshot: "DestroySnapshot", urn: str) -> None:
+        """Every deletion waits for this. Pulumi deletes a machine only after its Membership, so none is gone yet."""
+        from talos_stacks.health.polling import WaitOptions  # these are slow to import
+        from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+
+        try:
+            async with self._open_ports():
+                await snapshot.take(WaitOptions(report=self._call(urn).report))
+        except SnapshotError as error:
+            raise OperationError(f"no node was erased: {error}") from None
 
     async def cancel(self) -> None:
         """Cancel the running operations after an interrupt. The next update resumes them."""

@@ -38,6 +38,8 @@ class SecretsSource:
     """The secrets that the first update imports. None for a kubeadm PKI, to which that update adds new ones."""
     kubernetes_ca: KeyPair | None = field(default=None, repr=False)
     """The Kubernetes CA with its key, from any kind of source."""
+    etcd_ca: KeyPair | None = field(default=None, repr=False)
+    """The etcd CA with its key, from any kind of source."""
 
 
 def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str | None]) -> SecretsSource | None:
@@ -72,7 +74,9 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
     encoded = frozenset(encode_pem(ca.crt) for ca in cas)
     kubernetes_cas = imported.bundle.k8s.crt + imported.bundle.k8s_aggregator.crt
     bundle = None if path.is_dir() else imported.bundle
-    return SecretsSource(path, (), warnings, missing, encoded, text, kubernetes_cas, bundle, imported.bundle.k8s)
+    return SecretsSource(
+        path, (), warnings, missing, encoded, text, kubernetes_cas, bundle, imported.bundle.k8s, imported.bundle.etcd
+    )
 
 
 def pki_files(folder: Path) -> dict[str, str]:

@@ -66,7 +66,7 @@ def files_git_would_commit(project: Path, source: Path | None) -> Iterator[tuple
 
 
 def ignore_folder(folder: Path) -> None:
-    """Make Git ignore everything in a temporary folder, even if a kill leaves it behind. Raises OSError."""
+    """Make Git ignore everything in a folder, whatever the project's own rules are. Raises OSError."""
     (folder / ".gitignore").write_bytes(b"*\n")
 
 

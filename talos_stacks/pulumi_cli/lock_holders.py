@@ -19,6 +19,7 @@ from talos_stacks.pulumi_cli.processes import (
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_name
 from talos_stacks.pulumi_cli.stack_errors import LOCK_ENTRY, LOCK_ENTRY_FORMAT
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles, can_read_locks
+from talos_stacks.utilities.pipeline import is_pipeline
 
 _UNCHANGED = "nothing was changed"
 START_KEY = "processStart"
@@ -55,8 +56,7 @@ class LockHolder:
         is_running = self._has_same_start(self.start) if self.start else self._is_older_than_lock()
         if is_running is not False:
             return is_running
-        is_ci = os.environ.get("CI", "").lower() not in ("", "0", "false")
-        return None if is_ci or self.user != current_user().name else False
+        return None if is_pipeline() or self.user != current_user().name else False
 
     def _has_same_start(self, start: ProcessStart) -> bool | None:
         own = process_start(os.getpid())

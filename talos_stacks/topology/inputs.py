@@ -75,10 +75,11 @@ class ApiServerArgs:
 class BackupArgs:
     """Where etcd snapshots are stored, and who can decrypt them. One precedes each step that cannot be undone."""
 
-    recipients: Sequence[str]
-    """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""
-    to: str
-    """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix."""
+    recipients: Sequence[str] | None = None
+    """Further age public keys that snapshots are encrypted to. The stack's own key is always a recipient."""
+    to: str | None = None
+    """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix. Defaults to
+    backups/STACK."""
     endpoint: str | None = None
     """The URL of an S3-compatible service. Defaults to Amazon S3."""
     region: str | None = None
@@ -1316,8 +1317,9 @@ class TopologyArgs:
     """Restore etcd from a snapshot when the cluster is created. By default, etcd starts empty."""
     rollout: RolloutArgs | None = None
     """How changes are rolled out to running nodes: parallelism, timeouts, draining and reboots."""
-    backup: BackupArgs | None = None
-    """Where etcd snapshots are stored. If omitted, upgrades run without a snapshot and log a warning."""
+    backup: BackupArgs | Literal[False] | None = None
+    """Where etcd snapshots are stored. If omitted, they stay in the project. `false` turns the automatic ones
+    off."""
     data: Mapping[str, Any] | None = None
     """Free-form values for all patch templates."""
     waivers: Sequence[WaiverArgs] | None = None
@@ -1377,8 +1379,8 @@ class VersionsArgs:
     """The contract's defaults that the cluster does without, to behave as it did before a raise. Remove an entry to
     take that default."""
     allow_untested: bool | None = field(default=None, metadata={"key": "allowUntested"})
-    """Allow the Talos and Kubernetes minor versions that follow the newest supported ones. The upgrade needs
-    `backup`, and the first node of each role soaks."""
+    """Allow the Talos and Kubernetes minor versions that follow the newest supported ones. The upgrade needs an etcd
+    snapshot, and the first node of each role soaks."""
 
 
 @dataclass(frozen=True, kw_only=True)

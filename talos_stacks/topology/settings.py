@@ -54,8 +54,8 @@ class Versions(Model):
     """The contract's defaults that the cluster does without, to behave as it did before a raise. Remove an entry to
     take that default."""
     allow_untested: Flag = False
-    """Allow the Talos and Kubernetes minor versions that follow the newest supported ones. The upgrade needs `backup`,
-    and the first node of each role soaks."""
+    """Allow the Talos and Kubernetes minor versions that follow the newest supported ones. The upgrade needs an etcd
+    snapshot, and the first node of each role soaks."""
 
     @property
     def documents(self) -> tuple[str, ...]:
@@ -325,18 +325,21 @@ class Rollout(Model):
 class Backup(Model):
     """Where etcd snapshots are stored, and who can decrypt them. One precedes each step that cannot be undone."""
 
-    recipients: Annotated[tuple[AgeRecipient, ...], AfterValidator(distinct)] = Field(min_length=1)
-    """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""
-    to: Annotated[SnapshotLocation, Exclusive("backup location", lambda backup, _: [backup.location])]
-    """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix."""
+    recipients: Annotated[tuple[AgeRecipient, ...], AfterValidator(distinct)] = ()
+    """Further age public keys that snapshots are encrypted to. The stack's own key is always a recipient."""
+    to: Annotated[SnapshotLocation | None, Exclusive("backup location", lambda backup, _: [backup.location])] = None
+    """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix. Defaults to
+    backups/STACK."""
     endpoint: Text | None = Field(default=None, examples=["https://s3.example.net"])
     """The URL of an S3-compatible service. Defaults to Amazon S3."""
     region: Text | None = None
     """The region of the S3 bucket."""
 
     @property
-    def location(self) -> str:
+    def location(self) -> str | None:
         """The value of ``to`` in one spelling, with the service that has the bucket."""
+        if self.to is None:
+            return None
         place = "s3://" + normpath(self.to.removeprefix("s3://")) if self.to.startswith("s3://") else normpath(self.to)
         return f"{place} at {self.endpoint.rstrip('/')}" if self.endpoint else place
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_validator
 
@@ -38,7 +38,7 @@ from talos_stacks.topology.settings import (
     Waiver,
 )
 from talos_stacks.topology.talos_access import TALOS_ROLES
-from talos_stacks.topology.types import EndpointValue, Flag, Https, Name, Text
+from talos_stacks.topology.types import EndpointValue, Flag, Https, Name, OrFalse, Text
 from talos_stacks.topology.zone_network import Site, Zone
 from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 from talos_stacks.utilities.sharing import once_per_object
@@ -142,8 +142,8 @@ class Topology(Model):
     """Restore etcd from a snapshot when the cluster is created. By default, etcd starts empty."""
     rollout: Rollout = Rollout()
     """How changes are rolled out to running nodes: parallelism, timeouts, draining and reboots."""
-    backup: Backup | None = None
-    """Where etcd snapshots are stored. If omitted, upgrades run without a snapshot and log a warning."""
+    backup: Annotated[Backup | Literal[False] | None, OrFalse(Backup)] = None
+    """Where etcd snapshots are stored. If omitted, they stay in the project. `false` turns the automatic ones off."""
     data: Data = Field(default_factory=dict)
     """Free-form values for all patch templates."""
     waivers: tuple[Waiver, ...] = ()

@@ -10,7 +10,7 @@ from urllib.parse import SplitResult, urlsplit
 
 from pydantic import GetCoreSchemaHandler, GetJsonSchemaHandler, PlainValidator, StrictBool, StrictInt, WithJsonSchema
 from pydantic_core import CoreSchema
-from pydantic_core.core_schema import no_info_before_validator_function
+from pydantic_core.core_schema import no_info_before_validator_function, no_info_wrap_validator_function
 
 from talos_stacks.findings import show
 from talos_stacks.releases.versions import Contract, Version
@@ -216,6 +216,23 @@ class OneOrMany:
         """Allow either a single item or the list."""
         many = handler(core)
         return {"anyOf": [many["items"], many]}
+
+
+class OrFalse:
+    """Accepts `false` in place of an optional section. A plain union would report each error once for either form."""
+
+    def __init__(self, section: Any) -> None:
+        self._section = section
+
+    def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
+        """Validate any other value as the section."""
+        section = handler.generate_schema(self._section | None)
+        return no_info_wrap_validator_function(lambda raw, validate: raw if raw is False else validate(raw), section)
+
+    def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
+        """Allow either the section or `false`."""
+        section, null = handler(core)["anyOf"]
+        return {"anyOf": [section, {"const": False, "type": "boolean"}, null]}
 
 
 def _as_list(raw: object) -> object:

@@ -123,8 +123,8 @@ async def test_cluster_without_state_and_etcd_is_restored_with_another_key(singl
     lab, machine, identity = single.lab, single.lab.named("cp1"), single.folder / "identity"
     identity.write_text(IDENTITY)
     single.config["snapshotIdentity"] = keys.new_identity()
-    snapshot, warning = await take_snapshot(single)
-    key_options = own_command(warning, "etcd restore", FILE=identity)[2:]
+    snapshot, _ = await take_snapshot(single)
+    key_options = ("--identity", str(identity))
     await machine.power_off()
     machine.wipe_etcd()
     await machine.power_on()

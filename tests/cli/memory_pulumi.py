@@ -111,8 +111,8 @@ class MemoryPulumi:
                 return "v3.274.1"
             case ["whoami", *_]:
                 return json.dumps({"url": self.url})
-            case ["config", "--json" | "--show-secrets", *_]:
-                return json.dumps(self.config)
+            case ["config", *flags] if flags[0] in ("--json", "--show-secrets") or "--config-file" in flags:
+                return self._answer_config(flags, stdin)
             case ["stack", "ls", *_]:
                 return json.dumps([{"name": name} for name in self.other_stacks])
             case ["stack", "export", *_]:
@@ -131,6 +131,14 @@ class MemoryPulumi:
         self.writes.append(launch)
         self._take_steps(launch)
         return ""
+
+    def _answer_config(self, flags, stdin):
+        if "--config-file" not in flags:
+            return json.dumps(self.config)
+        *_, key, _, file = flags[: flags.index("--config-file") + 2]
+        if flags[0] == "set":
+            Path(file).write_text(json.dumps({key: {"value": stdin, "secret": True}}))
+        return Path(file).read_text()
 
     def _preview(self, flags):
         if flags[:1] == ["--save-plan"]:

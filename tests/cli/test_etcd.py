@@ -54,13 +54,23 @@ async def test_discovery_distinguishes_control_planes_from_workers(cluster):
     assert not members["w1"].is_control_plane
 
 
-async def test_snapshot_warns_if_the_stack_cannot_decrypt_it(commands: Commands) -> None:
-    assert "own key" not in (await commands.run("etcd", "snapshot"))[2]
-    commands.config["snapshotIdentity"] = own = keys.new_identity()
-    code, _, err = await commands.run("etcd", "snapshot")
-    assert code == 0 and keys.recipient_of(IDENTITY) in err and own not in err
-    assert f"lacks the stack's own key {keys.recipient_of(own)}" in err
-    assert "etcd restore --identity FILE" in err
+async def test_stack_decrypts_a_snapshot_for_other_recipients(commands: Commands) -> None:
+    commands.config["snapshotIdentity"] = stored = keys.new_identity()
+    where = (await commands.json("etcd", "snapshot"))["where"]
+    for identity in (IDENTITY, stored, keys.derive_identity(commands.lab.secrets.etcd.key)):
+        with (commands.folder / where).open("rb") as file:
+            assert SnapshotFile(file, identity).check().size
+
+
+async def test_without_the_state_only_an_admin_has_the_own_key(commands: Commands) -> None:
+    del commands.cluster["backup"]
+    talosconfig = str(await commands.write_talosconfig("os:etcd:backup"))
+    code, _, err = await commands.run("etcd", "snapshot", "--talosconfig", talosconfig)
+    assert code == 1 and "backup.recipients: is missing" in err
+    talosconfig = str(await commands.write_talosconfig("os:admin"))
+    where = (await commands.json("etcd", "snapshot", "--talosconfig", talosconfig))["where"]
+    with (commands.folder / where).open("rb") as file:
+        assert SnapshotFile(file, keys.derive_identity(commands.lab.secrets.etcd.key)).check().size
 
 
 async def test_out_file_is_replaced_atomically_and_only_with_force(commands: Commands) -> None:
@@ -90,8 +100,6 @@ async def test_decrypted_snapshot_is_private_and_never_overwrites(commands: Comm
 
 async def test_snapshot_requires_valid_recipients(commands: Commands) -> None:
     backup = commands.cluster.pop("backup")
-    code, _, err = await commands.run("etcd", "snapshot")
-    assert code == 1 and "`talos-stacks etcd key --stack demo` creates a key" in err
     wrong = backup["recipients"][0]
     wrong = wrong[:-1] + ("q" if wrong[-1] != "q" else "p")
     commands.cluster["backup"] = {**backup, "recipients": [wrong]}
@@ -173,9 +181,7 @@ async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, mo
     code, out, err = await commands.run("etcd", "key")
     assert code == 0 and list(secrets) == ["snapshotIdentity"]
     assert out.strip() == keys.recipient_of(secrets["snapshotIdentity"])
-    assert f"backup: {{ recipients: [{out.strip()}], to: backups }}" in err
     assert secrets["snapshotIdentity"] not in out + err
-    commands.cluster["backup"]["recipients"].append(out.strip())
     assert await commands.run("etcd", "key") == (0, out, "")
 
 

@@ -77,7 +77,7 @@ async def test_member_is_not_erased_if_the_snapshot_cannot_be_stored(commands, c
     assert not commands.lab.events("node-cordoned") and not commands.lab.events("reset")
 
 
-async def test_restore_asks_again_if_the_current_data_cannot_be_saved(commands, monkeypatch):
+async def test_restore_asks_again_if_the_current_data_cannot_be_saved(commands, monkeypatch, default_snapshots):
     snapshot = str(commands.folder / "old.db.age")
     await succeed(commands, "etcd", "snapshot", "--out", snapshot)
     commands.cluster["backup"]["to"] = "Pulumi.yaml/snapshots"
@@ -117,7 +117,7 @@ async def test_member_without_data_rejoins_while_kubernetes_is_down(commands, mo
     assert [entry.is_learner for entry in await member(lab, "cp3").members()] == [False] * 3
 
 
-async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
+async def test_restore_goes_back_in_time_and_saves_the_current_data(commands, default_snapshots):
     """The snapshot has an alarm, lacks a worker's Node and has a removed one, and `backup.to` cannot be written."""
     lab, snapshot = commands.lab, str(commands.folder / "old.db.age")
     nodes = lab.named("cp1").session.kubeapi.nodes
@@ -146,7 +146,7 @@ async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
         with pytest.raises(EtcdError, match="has been compacted"):
             await member(lab, name).call("/v3/kv/range", {"key": to_base64("late"), "revision": int(seen) + 10**6})
     await member(lab, "cp1").put("writable", b"again")
-    (saved,) = (commands.folder / "backups").glob("demo-before-restore-*")
+    (saved,) = (commands.folder / "backups").rglob("demo-before-restore-*")
     assert b"written after the snapshot" in await plaintext(saved)
 
 

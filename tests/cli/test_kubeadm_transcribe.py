@@ -10,7 +10,6 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.kubeadm import reading
-from talos_stacks.cli.deployed import backend
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.migration.kubeadm.encryption_steps import read_entries
 from talos_stacks.migration.kubeadm.objects import read_texts
@@ -43,8 +42,6 @@ def fill_blanks(text: str) -> str:
         "nodes": "[10.0.0.0/24]",
         "address": "10.0.0.31",
         "replaces": "master-1",
-        "recipients": f"[{RECIPIENT}]",
-        "to": "s3://backups/corp",
         "installDisk": "/dev/disk/by-id/x",
     }
     text = re.sub("# fill in: the name of the kubeadm .*", "master-1", text)
@@ -95,8 +92,7 @@ def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, s
     code, out, _ = run("check", "--stack", "corp", "--without-secrets")
     assert code == 2 and {re.sub(r".*: ([\w.\[\]]+): .*", r"\1", line) for line in out.splitlines()[1:]} == {
         "network.nodes",
-        "backup.recipients",
-        "backup.to",
+        "kubeadm",
         "kubeadm.nodes[0].name",
         "kubeadm.nodes[0].address",
         "nodes[0].address",
@@ -106,15 +102,6 @@ def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, s
     file.write_text(fill_blanks(file.read_text()))
     code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
     assert code == 0 and summary.startswith("corp: no findings")
-
-
-def test_snapshot_key_can_be_created_before_the_blanks_are_filled_in(checkout: Path, run: Run, monkeypatch) -> None:
-    secrets: dict[str, str] = {}
-    monkeypatch.setattr(backend, "secret_config", lambda _: secrets)
-    monkeypatch.setattr(backend, "set_secret", lambda _, key, value: secrets.update({key: value}))
-    transcribe(run, checkout, {"kubeadm.yaml": configuration()}, "--out", ".")
-    code, out, err = run("etcd", "key", "--stack", "corp")
-    assert (code, out[:4], len(secrets)) == (0, "age1", 1), err
 
 
 def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: Path, run: Run) -> None:

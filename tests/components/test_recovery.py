@@ -2,7 +2,6 @@
 
 import hashlib
 from pathlib import Path
-from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
@@ -25,7 +24,7 @@ def bundle():
 def warnings_for(bundle, tmp_path, monkeypatch):
     database = snapshot()[:4096] + trust_record(bundle.k8s.crt + bundle.k8s_aggregator.crt).ljust(4096)
     (tmp_path / "old.db").write_bytes(database + hashlib.sha256(database).digest())
-    recovery = Recovery("old.db", SnapshotStorage("", tmp_path), Mock(future=AsyncMock(return_value="")))
+    recovery = Recovery("old.db", SnapshotStorage("", tmp_path), "")
 
     async def check(secrets):
         warnings = []

@@ -44,15 +44,19 @@ def test_patch_may_override_the_etcd_image(tmp_path: Path) -> None:
 
 
 def test_migration_without_a_backup_is_rejected() -> None:
-    assert refused(backup=None) == (
-        "backup: is missing, and without an etcd snapshot a failed migration cannot be recovered; add it as"
-        " `talos-stacks etcd key` shows, or waive this check if you take your own snapshots [kubeadm-snapshot]",
+    assert refused(backup=False) == (
+        "backup: is false, and without an etcd snapshot a failed migration cannot be recovered; remove it, or waive"
+        " this check if you take your own snapshots [kubeadm-snapshot]",
     )
 
 
 @pytest.mark.parametrize(
     ("check", "changes"),
-    [("kubeadm-etcd", {"versions": running("v1.33.5")}), ("kubeadm-snapshot", {"backup": None})],
+    [
+        ("kubeadm-etcd", {"versions": running("v1.33.5")}),
+        ("kubeadm-snapshot", {"backup": None}),
+        ("kubeadm-snapshot", {"backup": False}),
+    ],
 )
 def test_migration_checks_can_be_waived(check: str, changes: dict[str, Any]) -> None:
     assert refused(**changes, waivers=[{"check": check, "reason": "seen to by hand"}]) == ()

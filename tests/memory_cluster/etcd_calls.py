@@ -1,6 +1,7 @@
 """The etcd calls of the Talos API. Talos holds a call while the member does not run, and some without a leader."""
 
 from talos_stacks.clients.talos import Code
+from tests.lifecycle.snapshots.files import snapshot
 from tests.memory_cluster.calls import hang
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.etcd import NO_LEADER, NOT_FOR_LEARNER
@@ -62,7 +63,7 @@ async def _alarms(machine, _):
 
 
 async def _snapshot(machine, _):
-    return [{"bytes": (await _running_etcd(machine)).snapshot}]
+    return [{"bytes": (await _running_etcd(machine)).snapshot or snapshot(1)}]
 
 
 async def _disarm(machine, _):

@@ -4,16 +4,18 @@ import argparse
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed import backend, pulumi, state
-from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.foundation import describe_destroyed_foundation, require_unused_foundation
 from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
+from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
 from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
 from talos_stacks.cli.errors import CliError
@@ -26,8 +28,10 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deployed import destroy_checks
 from talos_stacks.deployed.destroy_resets import require_resets
+from talos_stacks.deployed.destroy_snapshot import DestroySnapshot
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import WARNING_PREFIX, join_names
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.launcher import Launch
@@ -37,8 +41,8 @@ from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
 
 _ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
-as VMs, and removes the secrets from the state. It cannot be undone, so save an etcd snapshot and a talosconfig
-first.
+as VMs, and removes the secrets from the state. It cannot be undone. First, it saves an etcd snapshot if etcd
+answers, and the machine secrets, both encrypted, unless the stack file has `backup: false`.
 
 The nodes are reset without a drain and without a check of etcd's quorum. Bare-metal nodes return to maintenance
 mode, or power off if the stack file says so. Unreachable nodes, and machines that are not the nodes in the state,
@@ -102,6 +106,9 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     if deployed.has_imported_secrets or (topology and topology.imported):  # Two stacks may manage the same machines.
         effects += [f"{WARNING_PREFIX}{finding}" for finding in conflicts_with_other_stacks(stack)]
     effects += destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
+    snapshot = DestroySnapshot.of(target, topology, resources, deployed)
+    if snapshot:
+        effects.append(f"an etcd snapshot and the machine secrets are saved in {snapshot.target.storage.to} first")
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
@@ -112,6 +119,9 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         still_expected = require_resets(target, topology, resources, deployed, warn=lambda _: None)
         resets = replace(still_expected, answering=sorted({*resets.answering, *still_expected.answering}))
     require_unused_foundation(stack.name, resources)
+    if snapshot:
+        with reaching_nodes(stack, topology) if topology else nullcontext():
+            run_async(partial(snapshot.take, WaitOptions(report=print_progress)))
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)
     resets.record(target, _warn)

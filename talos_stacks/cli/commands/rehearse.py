@@ -52,7 +52,7 @@ def add_identity_option(parser: argparse.ArgumentParser) -> None:
         "--identity",
         type=Path,
         metavar="FILE",
-        help="the age identity that decrypts the snapshot (default: the stack's snapshotIdentity)",
+        help="the age identity that decrypts the snapshot (default: the stack's own keys)",
     )
 
 

@@ -6,6 +6,7 @@ from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_conte
 from talos_stacks.cli.deployed.kubeadm_machines import forget_workloads, revert_removals
 from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
+from talos_stacks.cli.deployed.snapshots import back_up_before
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -25,7 +26,6 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node, require_response
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure
-from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup, snapshot_before
 from talos_stacks.topology import Migration, Node, Topology
 
 _ABOUT = """Erase a node's system partitions, including the local volumes in /var, and remove the node from the
@@ -89,8 +89,6 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
     is_going_back = migration is not None and node in migration.now  # That must also work if the successor is dead.
     if not is_going_back:
         run_async(lambda: require_response(membership, context.credentials, print_progress))
-    if node.is_controlplane and context.topology.backup is None:
-        warn(print_progress, describe_missing_backup(step))
     if run_async(lambda: without_direct_route([node], context.topology, lambda: [context.credentials])):
         warn(print_progress, f"{node.name}: this host has no direct route to it, so it cannot configure the node again")
     plan = f"{node.name} ({node.address}) will leave {context.topology.name}, and {_describe_wipe(labels)}"
@@ -142,14 +140,6 @@ def _warn_about_port_forward(context: ClusterContext, node: Node) -> None:
             f" with `talos-stacks recover --stack {context.stack.name}`"
         )
         warn(print_progress, message)
-
-
-def back_up_before(step: str, context: ClusterContext) -> None:
-    """Take the etcd snapshot that precedes a step, if the stack has ``backup``. Raises CliError."""
-    topology, folder = context.topology, context.stack.folder
-    run_async(
-        lambda: snapshot_before(step, topology, context.members, [context.credentials], folder, context.wait_options)
-    )
 
 
 def find_node(topology: Topology, name: str) -> Node:

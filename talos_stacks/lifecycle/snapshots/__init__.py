@@ -2,6 +2,7 @@
 
 To create one (``create``): pick a healthy voter, stream its snapshot through the integrity check (``database``) and the
 encryption (``encryption``), and store it in a folder or a bucket (``storage``). Without quorum, ``copy`` reads a file.
+The ``precaution`` does that before a step that cannot be undone, with the defaults of ``settings`` and ``retention``.
 
 To restore one (``restore``):
 

@@ -1,12 +1,13 @@
 """Make a snapshot from a member's database file, which needs neither quorum nor a running etcd."""
 
+import asyncio
 import hashlib
 import math
 import struct
 from collections.abc import AsyncIterator, Sequence
 
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.clients.talos.pool import Addressable, has_talos
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot
@@ -16,6 +17,8 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
 _META = struct.Struct("<24xI28xQ")
 """The page size and the number of used pages in bbolt's first meta page (internal/common/meta.go)."""
+_UNKNOWN_INDEX = -1
+"""Sorts a member that does not report its position after all others. Its file may still be readable."""
 
 
 async def copy_database(
@@ -39,6 +42,23 @@ async def copy_database(
         except (TalosError, BrokenStreamError) as error:
             raise SnapshotError(f"cannot copy the etcd database of {machine.name}: {error}") from None
     return StoredSnapshot(storage.location_of(name), machine.name, database.size, database.sha256)
+
+
+async def newest_data_first(
+    control_planes: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
+) -> list[Addressable]:
+    """Sort the Talos nodes by how much of the log their members have applied. Those that do not say come last."""
+    async with wait_options.client_pool(credentials) as client_pool:
+
+        async def applied_index(node: Addressable) -> int:
+            try:
+                return (await (await client_pool.client(node)).etcd_status()).raft_applied_index
+            except TalosError:
+                return _UNKNOWN_INDEX
+
+        nodes = list(filter(has_talos, control_planes))
+        indexes = await asyncio.gather(*map(applied_index, nodes))
+    return [node for _, node in sorted(zip(indexes, nodes, strict=True), key=lambda pair: -pair[0])]
 
 
 async def _with_hash(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

@@ -2,9 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
@@ -20,9 +20,9 @@ from talos_stacks.lifecycle.snapshots.errors import (
     SnapshotError,
     UnreachableError,
 )
+from talos_stacks.lifecycle.snapshots.names import AUTOMATIC, PLAIN, snapshot_name, time_in
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
-_NAME = "{cluster}-%Y%m%dT%H%M%SZ.db.age"
 _PROMPT = 2.0
 """Seconds after which the members that have responded are tried before those that have not."""
 
@@ -38,11 +38,6 @@ class StoredSnapshot:
 
     def __str__(self) -> str:
         return f"etcd snapshot from {self.member} ({self.size} bytes, sha256 {self.sha256[:16]}) in {self.where}"
-
-
-def snapshot_name(prefix: str) -> str:
-    """Return a file name with the current time."""
-    return datetime.now(UTC).strftime(_NAME.format(cluster=prefix))
 
 
 async def take_snapshot(
@@ -78,20 +73,36 @@ async def take_snapshot(
             else:
                 return StoredSnapshot(storage.location_of(name), voter.name, database.size, database.sha256)
             wait_options.report(f"snapshot failed: {failed[-1]}")
-        if not failed and await etcd.is_unreachable(client_pool, etcd.reachable(client_pool, control_planes)):
-            raise UnreachableError("\n".join([f"no snapshot was taken: {UNREACHABLE}", *unhealthy, UNREACHABLE_HINT]))
-    if not failed:
-        raise NoHealthyVoterError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
+        if not failed:
+            raise await _explain_missing_voter(client_pool, control_planes, unhealthy)
     raise SnapshotError("\n".join(["no etcd member returned a complete snapshot", *failed, *unhealthy]))
+
+
+async def require_voter(
+    control_planes: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
+) -> None:
+    """Raise NoHealthyVoterError unless a member could give a snapshot."""
+    unhealthy: list[str] = []
+    async with (
+        wait_options.client_pool(credentials) as client_pool,
+        aclosing(_voters(client_pool, control_planes, unhealthy)) as voters,
+    ):
+        if await anext(voters, None) is None:
+            raise await _explain_missing_voter(client_pool, control_planes, unhealthy)
+
+
+async def _explain_missing_voter(
+    client_pool: ClientPool, control_planes: Sequence[Addressable], unhealthy: Sequence[str]
+) -> NoHealthyVoterError:
+    if await etcd.is_unreachable(client_pool, etcd.reachable(client_pool, control_planes)):
+        return UnreachableError("\n".join([f"no snapshot was taken: {UNREACHABLE}", *unhealthy, UNREACHABLE_HINT]))
+    return NoHealthyVoterError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
 
 
 def newest_snapshot_time(cluster: str, storage: SnapshotStorage) -> datetime | None:
     """Return when a cluster's newest snapshot with a default name was taken. Raises SnapshotError."""
-    times = []
-    for name in storage.names():
-        with suppress(ValueError):  # the file is another cluster's, or no snapshot
-            times.append(datetime.strptime(name, _NAME.format(cluster=cluster)).replace(tzinfo=UTC))
-    return max(times, default=None)
+    times = (time_in(name, cluster, suffix) for name in storage.names() for suffix in (PLAIN, AUTOMATIC))
+    return max(filter(None, times), default=None)
 
 
 async def _voters(

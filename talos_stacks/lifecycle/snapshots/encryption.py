@@ -11,7 +11,7 @@ import pyrage
 
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.errors import MissingKeyError, SnapshotError
 from talos_stacks.lifecycle.snapshots.origin import CaScanner, ClusterIdentity, read_members
 
 _CHUNK = 256 * 1024  # bytes; each chunk costs a thread switch
@@ -140,7 +140,7 @@ class SnapshotFile:
         except pyrage.DecryptError as error:
             if "No matching keys" not in str(error):
                 raise SnapshotError(_TRUNCATED) from None
-            raise SnapshotError(
+            raise MissingKeyError(
                 "the snapshot is not encrypted to this stack's key; use the identity of one of its recipients"
             ) from None
         except OSError as error:

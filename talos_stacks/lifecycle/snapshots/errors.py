@@ -9,6 +9,10 @@ class BrokenStreamError(SnapshotError):
     """A member sent something other than a complete snapshot. Another member may succeed."""
 
 
+class MissingKeyError(SnapshotError):
+    """None of the given identities can decrypt the snapshot."""
+
+
 class NoHealthyVoterError(SnapshotError):
     """No member can give a snapshot, because etcd is unreachable or has no quorum."""
 

@@ -1,67 +1,131 @@
 """Take the snapshot that precedes a step that cannot be undone."""
 
 import asyncio
-from collections.abc import Sequence
-from pathlib import Path
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import TypeVar
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.polling import WaitOptions, warn
-from talos_stacks.lifecycle.snapshots.create import take_snapshot
+from talos_stacks.lifecycle.snapshots.copy import copy_database, newest_data_first
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, require_voter, take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError
-from talos_stacks.lifecycle.snapshots.settings import storage_for
-from talos_stacks.topology import Topology
+from talos_stacks.lifecycle.snapshots.names import AUTOMATIC, PLAIN, snapshot_name
+from talos_stacks.lifecycle.snapshots.retention import expired_snapshots
+from talos_stacks.lifecycle.snapshots.settings import SnapshotTarget
 
+T = TypeVar("T")
 RETRY_DELAYS = (0.0, 2.0, 4.0)
 """The seconds before each attempt to find a healthy voter. Together they outlast a leader election."""
+_OPT_OUT = "set `backup: false` in the stack file to continue without one"
 
 
-def describe_missing_backup(step: str) -> str:
-    """Return the warning for a stack without ``backup``, which belongs before the confirmation."""
-    return (
-        f"no etcd snapshot is taken before the {step}, because the stack file has no `backup`"
-        " (docs/how-to/etcd.md#set-up-backups)"
-    )
+@dataclass(frozen=True)
+class Precaution:
+    """The snapshot before one step. The methods raise SnapshotError if the step must not start."""
 
+    step: str
+    target: SnapshotTarget
+    control_planes: Sequence[Addressable]
+    candidates: Sequence[Credentials] = field(repr=False)
+    """The credentials that the nodes may accept."""
+    wait_options: WaitOptions
+    needs_etcd: bool = False
+    """Whether the step also stops if etcd is down. Any other step may be the repair."""
 
-async def snapshot_before(
-    step: str,
-    topology: Topology,
-    control_planes: Sequence[Addressable],
-    candidates: Sequence[Credentials],
-    project: Path,
-    wait_options: WaitOptions,
-    *,
-    can_repair: bool = True,
-) -> bool:
-    """Store a snapshot if the stack has ``backup``, and return whether one was stored. Raises SnapshotError.
+    async def require_lasting_storage(self, *, if_unreachable: bool = True) -> None:
+        """Ask for a bucket if the snapshot would be lost with a pipeline's job, unless etcd cannot give one anyway."""
+        if not self.target.storage.is_lost_with_job:
+            return
+        try:
+            if not self.needs_etcd:
+                await self._with_any_credentials(self._require_voter, RETRY_DELAYS[:1])
+        except NoHealthyVoterError as error:
+            if not (if_unreachable and isinstance(error, UnreachableError)):
+                return
+        raise SnapshotError(f"{self._describe_loss()}\n{self._describe_stop()}")
 
-    ``candidates`` are the credentials that the nodes may accept. If etcd is down, a step that ``can_repair`` the
-    cluster continues with a warning.
-    """
-    if topology.backup is None:
-        return False
-    storage, recipients = storage_for(topology.backup, project), topology.backup.recipients
-    problem = "there are no credentials for a control plane"
-    fix = "repair etcd"
-    for delay in RETRY_DELAYS:
-        await asyncio.sleep(delay)
-        for credentials in candidates:
-            try:
-                snapshot = await take_snapshot(
-                    topology.name, control_planes, credentials, storage, recipients, wait_options=wait_options
-                )
-            except NoHealthyVoterError as error:
-                problem = str(error)
+    async def take(self, name: str = "") -> bool:
+        """Store the snapshot, and return whether etcd gave one. Without a ``name``, it expires like others."""
+        name = name or self._name(self.target.cluster)
+        try:
+            snapshot = await self._with_any_credentials(lambda admin: self._store(admin, name), RETRY_DELAYS)
+        except NoHealthyVoterError as error:
+            if self.needs_etcd:
                 fix = "restore the connection" if isinstance(error, UnreachableError) else "repair etcd"
-            except SnapshotError as error:
-                hint = "fix that, or remove `backup` from the stack file to continue without one"
-                raise SnapshotError(f"{error}\nthe {step} needs an etcd snapshot first; {hint}") from None
-            else:
-                wait_options.report(progress.notice("", str(snapshot)))
-                return True
-    if not can_repair:
-        raise SnapshotError(f"{problem}\nthe {step} needs an etcd snapshot first; {fix}, and run `up` again")
-    warn(wait_options.report, f"the {step} continues without an etcd snapshot, because it may be a repair: {problem}")
-    return False
+                raise SnapshotError(
+                    f"{error}\nthe {self.step} needs an etcd snapshot first; {fix}, and run `up` again"
+                ) from None
+            if isinstance(error, UnreachableError) or not await self._copy_database():
+                warn(self.wait_options.report, f"the {self.step} continues without an etcd snapshot: {error}")
+            return False
+        except SnapshotError as error:
+            raise SnapshotError(f"{error}\n{self._describe_stop()}") from None
+        self.wait_options.report(progress.notice("", str(snapshot)))
+        self._prune(self.target.cluster, name)
+        return True
+
+    async def _copy_database(self) -> bool:
+        """Save a member's database file, which needs no quorum. A failure must not block the repair."""
+        target, prefix = self.target, f"{self.target.cluster}-without-quorum"
+        name = self._name(prefix)
+        for credentials in () if target.storage.is_lost_with_job else self.candidates:
+            for node in await newest_data_first(self.control_planes, credentials, self.wait_options):
+                with suppress(SnapshotError):
+                    copy = await copy_database(
+                        node, credentials, target.storage, target.recipients, wait_options=self.wait_options, name=name
+                    )
+                    self.wait_options.report(progress.notice("", f"etcd has no healthy voter; copied its file: {copy}"))
+                    self._prune(prefix, name)
+                    return True
+        return False
+
+    def _name(self, prefix: str) -> str:
+        return snapshot_name(prefix, AUTOMATIC if self.target.storage.is_default else PLAIN)
+
+    def _prune(self, prefix: str, newest: str) -> None:
+        """The newest file is named, because it is not the last one by its time if the clock was set back."""
+        storage = self.target.storage
+        if storage.is_default:
+            storage.remove(set(expired_snapshots(prefix, storage.names())) - {newest})
+
+    async def _store(self, credentials: Credentials, name: str) -> StoredSnapshot:
+        target = self.target
+        if target.storage.is_lost_with_job:
+            await self._require_voter(credentials)
+            raise SnapshotError(self._describe_loss())
+        return await take_snapshot(
+            target.cluster,
+            self.control_planes,
+            credentials,
+            target.storage,
+            target.recipients,
+            wait_options=self.wait_options,
+            name=name,
+        )
+
+    async def _require_voter(self, credentials: Credentials) -> None:
+        await require_voter(self.control_planes, credentials, self.wait_options)
+
+    async def _with_any_credentials(self, action: Callable[[Credentials], Awaitable[T]], delays: Sequence[float]) -> T:
+        problem = NoHealthyVoterError("there are no credentials for a control plane")
+        for delay in delays:
+            await asyncio.sleep(delay)
+            for credentials in self.candidates:
+                try:
+                    return await action(credentials)
+                except NoHealthyVoterError as error:
+                    problem = error
+        raise problem
+
+    def _describe_loss(self) -> str:
+        return (
+            f"backup.to: the folder {self.target.storage.to} is lost when this CI job ends; set backup.to to"
+            " s3://BUCKET/PREFIX, or to an absolute path that lasts (docs/how-to/etcd.md#store-snapshots-in-a-bucket)"
+        )
+
+    def _describe_stop(self) -> str:
+        return f"the {self.step} needs an etcd snapshot first; fix that, or {_OPT_OUT}"

@@ -3,7 +3,7 @@
 import contextlib
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
@@ -18,6 +18,8 @@ from talos_stacks.clients.object_store import (
     with_proxy_rules,
 )
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.project.git_ignore import ignore_folder
+from talos_stacks.utilities.pipeline import is_pipeline
 
 if TYPE_CHECKING:
     from obstore.store import S3Store
@@ -38,11 +40,20 @@ class SnapshotStorage:
     base: Path
     endpoint: str | None = None
     region: str | None = None
+    is_default: bool = False
+    """Whether this is the stack's own folder, which only its owner can read, and which Git ignores."""
+
+    @property
+    def is_lost_with_job(self) -> bool:
+        """Whether this is a folder in the checkout of a CI job."""
+        return is_pipeline() and not self.to.startswith(S3) and not Path(self.to).is_absolute()
 
     @contextlib.contextmanager
     def writing(self, name: str) -> Iterator[BinaryIO]:
         """Yield a file to write to. It is stored under ``name`` only if the block succeeds."""
         if not self.to.startswith(S3):
+            if self.is_default:
+                self._create_private_folder()
             with _translate_errors(self.to, "write"), _write_atomically(self.base / self.to, name) as file:
                 yield file
             return
@@ -63,6 +74,12 @@ class SnapshotStorage:
         with _translate_errors(self.to, "list"):
             objects = _obstore().list_with_delimiter(store, prefix or None)["objects"]
         return [item["path"].rpartition("/")[2] for item in objects]
+
+    def remove(self, names: Iterable[str]) -> None:
+        """Delete files from a folder."""
+        with _translate_errors(self.to, "delete"):
+            for name in names:
+                (self.base / self.to / name).unlink(missing_ok=True)
 
     def location_of(self, name: str) -> str:
         """Return the path or URL of the snapshot with this name."""
@@ -85,6 +102,13 @@ class SnapshotStorage:
                 for chunk in response.stream():
                     file.write(chunk)
             yield file
+
+    def _create_private_folder(self) -> None:
+        folder = self.base / self.to
+        with _translate_errors(self.to, "write"):
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if not (folder / ".gitignore").exists():
+                ignore_folder(folder)
 
     def _bucket(self, url: str, options: dict[str, Any]) -> "tuple[S3Store, str]":
         """Return the bucket of a URL and the key within it."""

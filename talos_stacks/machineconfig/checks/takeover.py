@@ -17,8 +17,11 @@ def check_etcd_version(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_etcd_backup(final: FinalConfig) -> Iterator[Finding]:
-    """Reject a kubeadm migration that has no backup location for an etcd snapshot."""
-    if final.topology.kubeadm and final.topology.backup is None:
-        message = "is missing, and without an etcd snapshot a failed migration cannot be recovered"
-        hint = "add it as `talos-stacks etcd key` shows, or waive this check if you take your own snapshots"
+    """Reject a kubeadm migration with `backup: false`."""
+    topology = final.topology
+    # Stack files of earlier releases have this waiver without `backup`, and a waiver that matches nothing is an error.
+    is_waived = topology.backup is None and any(waiver.check == "kubeadm-snapshot" for waiver in topology.waivers)
+    if topology.kubeadm and (topology.backup is False or is_waived):
+        message = "is false, and without an etcd snapshot a failed migration cannot be recovered"
+        hint = "remove it, or waive this check if you take your own snapshots"
         yield Finding.at(("backup",), NOTHING, message, hint)

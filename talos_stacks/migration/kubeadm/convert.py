@@ -38,16 +38,12 @@ _KEY_ORDER = (
         "apiServer",
         "allowSchedulingOnControlPlanes",
     ),
-    *("platform", "backup", "kubeadm", "nodes", "waivers"),
+    *("platform", "kubeadm", "nodes", "waivers"),
 )
 _SECRETS = Commented(
     {"importFrom": "machineSecrets"}, ("The cluster's PKI. Import it with `talos-stacks kubeadm import`.",)
 )
 _NETWORK = {"nodes": Blank("the subnet of the nodes, such as 10.0.0.0/24; also add gateway and nameservers")}
-_BACKUP = {
-    "recipients": Blank("a list of public keys for the etcd snapshots; create one with `talos-stacks etcd key`"),
-    "to": Blank("where to store the snapshots, such as s3://backups/prod"),
-}
 _KUBEADM_NOTES = (
     "The machines that run now. A machine is removed after the node that `replaces` it has joined, or before if that",
     "node reuses its address. An update pauses after the node in `upTo`; name a later one, or remove it, to continue.",
@@ -123,7 +119,6 @@ def _stack_file(name: str, platform: str | None, out: ConversionBuilder) -> str:
         "imported": True,
         "network": {**_NETWORK, **out.stack["network"]},
         "platform": Commented(settings, (_OPENSTACK_NOTE,)) if platform == "openstack" else settings,
-        "backup": _BACKUP,
         "kubeadm": Commented(out.stack["kubeadm"], _KUBEADM_NOTES),
         "nodes": [_with_blanks(node, node_blanks) for node in out.stack["nodes"]],
     }

@@ -9,7 +9,7 @@ from talos_stacks.topology.topology import Topology
 def check_bucket_settings(topology: Topology) -> Iterator[Finding]:
     """Reject an S3 endpoint or region when snapshots are stored in a directory."""
     backup = topology.backup
-    if backup is None or backup.to.startswith("s3://"):
+    if not backup or (backup.to or "").startswith("s3://"):
         return
     for key, value in (("endpoint", backup.endpoint), ("region", backup.region)):
         if value is not None:

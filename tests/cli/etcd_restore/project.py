@@ -121,7 +121,7 @@ def checkpoints():
 
 def saved_data(folder, identity=IDENTITY):
     """Decrypt the only file in a folder."""
-    (path,) = Path(folder).iterdir()
+    (path,) = Path(folder).rglob("*.age")
     assert path.read_bytes().startswith(b"age-encryption.org")
     with path.open("rb") as file:
         snapshot = SnapshotFile(file, identity)

@@ -39,20 +39,22 @@ def test_database_is_copied_if_no_member_gives_a_snapshot(project, memory):
     assert saved_data("kept") == project.current_data
 
 
-def test_local_folder_replaces_a_backup_location_that_fails(project):
+def test_local_folder_replaces_a_backup_location_that_fails(project, default_snapshots):
     Path("kept").touch()
     shown = project.restore("--discard-current").err
     assert "kept" in shown.partition("warning:")[2]
     assert saved_data("backups") == project.current_data
 
 
-def test_stack_without_backup_encrypts_the_data_to_its_own_key(project):
+def test_stack_without_backup_encrypts_the_data_to_its_own_key(project, default_snapshots):
     del project.stack["backup"]
     project.restore("--discard-current")
     assert saved_data("backups") == project.current_data
 
 
-def test_data_that_cannot_be_saved_is_erased_only_after_a_second_confirmation(project, memory, monkeypatch):
+def test_data_that_cannot_be_saved_is_erased_only_after_a_second_confirmation(
+    project, memory, monkeypatch, default_snapshots
+):
     Path("kept").touch()
     Path("backups").touch()
     monkeypatch.setattr("sys.stdin", Mock(Keyboard, readline=Mock(side_effect=["memory\n", "no\n"])))

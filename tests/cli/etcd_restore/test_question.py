@@ -1,7 +1,5 @@
 """What `etcd restore` shows before it asks."""
 
-from talos_stacks.lifecycle.snapshots import keys
-
 
 def lines_with(word, text):
     return [line for line in text.splitlines() if word in line]
@@ -49,17 +47,9 @@ def test_control_planes_with_workloads_get_a_warning(project):
     assert "talosctl -n ADDRESS cp" in warning
 
 
-def test_saved_data_that_the_stack_cannot_decrypt_gets_a_warning(project):
-    project.lose_quorum()
-    project.stack["backup"]["recipients"] = [keys.recipient_of(keys.new_identity())]
-    (warning,) = lines_with("WARNING", project.question())
-    assert "backup.recipients" in warning
-
-
-def test_data_that_is_not_saved_gets_one_warning(project, tmp_path):
+def test_data_that_is_not_saved_gets_one_warning(project, tmp_path, default_snapshots):
     project.lose_quorum()
     del project.stack["backup"]
-    project.state.config.clear()
-    (warning,) = lines_with("WARNING", project.restore().err)
-    assert "talos-stacks etcd key" in warning
+    (warning,) = lines_with("WARNING", project.restore(project.lose_state()).err)
+    assert "--identity" in warning
     assert not (tmp_path / "backups").exists()

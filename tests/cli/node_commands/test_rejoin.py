@@ -8,8 +8,6 @@ from tests.cli.destroy.support import write_stack
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.storage import add_replica, add_user_volume
 
-BACKUP_GUIDE = "etcd.md#set-up-backups"
-
 
 def test_worker_is_not_erased(run, memory):
     code, _, err = run("etcd", "rejoin", "w1", "--yes")
@@ -28,8 +26,11 @@ class TestOnlyControlPlane:
         assert "talos-stacks etcd restore" in err
 
 
-def test_stack_without_backups_gets_a_warning_before_the_question(run):
-    assert BACKUP_GUIDE in run("etcd", "rejoin", "cp3")[2]
+def test_snapshot_needs_no_setting_and_false_turns_it_off(run, memory, settings):
+    assert run("etcd", "rejoin", "cp3", "--yes")[0] == 0
+    write_stack(settings | {"backup": False})
+    assert run("etcd", "rejoin", "cp2", "--yes")[0] == 0
+    assert len(memory.requests("EtcdSnapshot")) == 1
 
 
 def test_failed_snapshot_stops_the_rejoin(run, memory, settings):
@@ -38,7 +39,7 @@ def test_failed_snapshot_stops_the_rejoin(run, memory, settings):
     code, _, err = run("etcd", "rejoin", "cp3", "--yes")
     assert (code, memory.changes) == (1, [])
     assert memory.requests("EtcdSnapshot")
-    assert BACKUP_GUIDE not in err
+    assert "`backup: false`" in err
 
 
 def test_replicas_on_a_user_volume_are_not_reported_as_lost(run, memory):

@@ -67,15 +67,11 @@ def test_machine_that_stays_silent_after_the_call_has_only_accepted_it(run, memo
     assert code == 0 and out.startswith("w1 has accepted the reset, but")
 
 
-def test_control_plane_without_backups_gets_a_warning_before_the_question(run):
-    assert "etcd.md#set-up-backups" in run("reset", "cp3")[2]
-
-
 def test_failed_snapshot_stops_the_reset_of_a_control_plane_only(run, memory, settings):
     write_stack(settings | {"backup": {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}})
     memory.fail("EtcdSnapshot", RpcError(Code.PERMISSION_DENIED))
     code, _, err = run("reset", "cp3", "--yes")
-    assert (code, memory.changes) == (1, []) and memory.requests("EtcdSnapshot") and "set-up-backups" not in err
+    assert (code, memory.changes) == (1, []) and memory.requests("EtcdSnapshot") and "`backup: false`" in err
     assert run("reset", "w1", "--yes")[0] == 0
 
 

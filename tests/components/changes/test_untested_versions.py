@@ -72,9 +72,9 @@ def test_unknown_field_names_the_newest_known_schema(tmp_path, patch):
 
 @pytest.mark.parametrize(("old", "edit"), [(KNOWN, versions(**TALOS)), (KNOWN, one_worker), (TALOS, versions(**BOTH))])
 def test_snapshot_comes_first(old, edit):
-    (error,) = errors(change(old, edit))
-    assert "needs an etcd snapshot first; add `backup`" in error
-    with_backup = change(old, edit, backup)
+    (error,) = errors(change(old, edit, lambda cluster: cluster.update(backup=False)))
+    assert "needs an etcd snapshot first; remove `backup: false`" in error
+    with_backup = change(old, edit)
     assert errors(with_backup) == [] and UNTESTED_UPGRADE in irreversible_steps(with_backup, ())
 
 

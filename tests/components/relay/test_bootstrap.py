@@ -1,7 +1,7 @@
 """A repeated update never bootstraps a second etcd."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock
 
 import pytest
 from talos_stacks.components.relay.bootstrap import bootstrap_once
@@ -96,7 +96,7 @@ async def test_other_error_is_not_recorded_as_a_bootstrap(new_cluster):
 def real_recovery(tmp_path):
     """The snapshot is from a cluster that was itself restored."""
     (tmp_path / "old.db").write_bytes(cluster_snapshot([], data=b"yesterday", compacted=EARLIER_STAMP))
-    return Recovery("old.db", SnapshotStorage("", tmp_path), Mock(future=AsyncMock(return_value="")))
+    return Recovery("old.db", SnapshotStorage("", tmp_path), "")
 
 
 async def test_interrupted_recovery_is_recognized_by_its_revision(new_cluster, real_recovery):

@@ -35,9 +35,6 @@ config:
     allowSchedulingOnControlPlanes: false
     platform:
       kind: bare-metal
-    backup:
-      recipients: # fill in: a list of public keys for the etcd snapshots; create one with `talos-stacks etcd key`
-      to: # fill in: where to store the snapshots, such as s3://backups/prod
     # The machines that run now. A machine is removed after the node that `replaces` it has joined, or before if
     # that node reuses its address. An update pauses after the node in `upTo`; name a later one, or remove it, to
     # continue.

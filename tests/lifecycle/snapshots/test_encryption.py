@@ -10,9 +10,7 @@ import pytest
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile, encrypt
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.validation import validate_stack
 from tests.lifecycle.snapshots.files import snapshot
-from tests.topology.stacks import valid
 
 pytestmark = pytest.mark.slow
 
@@ -184,16 +182,3 @@ async def test_damaged_header_is_not_blamed_on_the_key():
 def test_recipient_with_a_typo_is_detected() -> None:
     wrong = RECIPIENT[:-1] + ("q" if RECIPIENT[-1] != "q" else "p")
     assert list(keys.invalid_recipients([RECIPIENT, wrong])) == [wrong]
-
-
-def test_validation_warns_if_no_recipient_is_the_stacks_key(tmp_path):
-    own, older, foreign = (keys.new_identity() for _ in range(3))
-    cluster = {**valid(), "backup": {"recipients": [keys.recipient_of(older)], "to": "backups"}}
-
-    def warnings(identity: str | None) -> list[str]:
-        found = validate_stack(cluster, tmp_path, {"snapshotIdentity": identity}).warnings
-        return [str(warning) for warning in found if "backup.recipients" in str(warning)]
-
-    assert warnings(f"{own}\n{older}") == warnings(None) == []
-    (warning,) = warnings(foreign)
-    assert keys.recipient_of(older) in warning and keys.recipient_of(foreign) in warning and foreign not in warning

@@ -2,19 +2,28 @@
 
 import argparse
 import os
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
+from typing import BinaryIO
 
-from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.deployed.kept_secrets import read_kept_secrets
+from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
+from talos_stacks.lifecycle.snapshots.errors import MissingKeyError
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, OwnKeys, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.topology import Topology
 
-_ABOUT = """Fetch a snapshot, decrypt it with the stack's age identity, verify its hash, and write it to a new file
+_ABOUT = """Fetch a snapshot, decrypt it with the stack's own key, verify its hash, and write it to a new file
 that only you can read. The file contains every Secret of the cluster, so delete it when you are done.
 `talos-stacks rehearse --stack … --snapshot …` does all of this for you."""
 _EPILOG = """examples:
@@ -49,16 +58,41 @@ def read_identity(file: Path) -> str:
 def run(options: argparse.Namespace) -> int:
     """Verify the snapshot, then write it."""
     stack = selected_stack(options)
-    backup = load_topology(stack).backup
-    storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
-    identity = read_identity(options.identity) if options.identity else backend.secret_config(stack).get(IDENTITY, "")
-    return run_async(lambda: _decrypt(storage, options.snapshot, identity, options.file))
+    topology = load_topology(stack)
+    storage = storage_for(topology, Path())
+    if options.identity:
+        identities = iter([read_identity(options.identity)])
+    else:
+        identities = _own_identities(stack, topology, replace(storage, to=options.snapshot.rpartition("/")[0] or "."))
+    return run_async(lambda: _decrypt(storage, options.snapshot, identities, options.file))
 
 
-async def _decrypt(storage: SnapshotStorage, source: str, identity: str, target: Path) -> int:
-    with storage.reading(source) as file:
+def _own_identities(stack: StackFile, topology: Topology, beside: SnapshotStorage) -> Iterator[str]:
+    """Yield the stack's identities, and then those of its destroyed clusters, whose secrets are beside the snapshot."""
+    config = backend.secret_config(stack)
+    source = secrets_source(topology, stack.folder, config)
+    yield OwnKeys(source.etcd_ca if source else None, config.get(IDENTITY, "")).identity
+    if deployed := state.read_if_available(stack):
+        yield OwnKeys(deployed.bundle.etcd).identity
+    for bundle in read_kept_secrets(pulumi.pulumi_stack(stack), beside):
+        yield OwnKeys(bundle.etcd).identity
+
+
+def _open(file: BinaryIO, identities: Iterable[str]) -> tuple[SnapshotFile, SnapshotVerifier]:
+    """Verify the snapshot with the first identity that decrypts it. Raises SnapshotError."""
+    errors = []
+    for identity in identities:
         snapshot = SnapshotFile(file, identity)
-        database = snapshot.check()
+        try:
+            return snapshot, snapshot.check()
+        except MissingKeyError as error:
+            errors.append(error)
+    raise errors[-1]
+
+
+async def _decrypt(storage: SnapshotStorage, source: str, identities: Iterable[str], target: Path) -> int:
+    with storage.reading(source) as file:
+        snapshot, database = _open(file, identities)
         if not target.exists() and target.parent.is_dir():  # otherwise it cannot be created
             keep_out_of_git(target)
         descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)

@@ -1,7 +1,6 @@
 """`talos-stacks etcd key`: create or rotate the age key that encrypts a stack's snapshots."""
 
 import argparse
-import sys
 
 from talos_stacks.cli.deployed import backend, labs
 from talos_stacks.cli.deployed.cluster_context import load_topology
@@ -9,12 +8,11 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
-from talos_stacks.machinery.values import get
 from talos_stacks.project import is_simulated
-from talos_stacks.pulumi_cli.console.wrapping import keep_whole
 
-_ABOUT = f"""Create the age key that encrypts a stack's snapshots, and print its public half, the recipient. Add that
-to `backup.recipients` in the stack file.
+_ABOUT = f"""Create a further age key for a stack's snapshots, and print its public half, the recipient. Unlike the
+key that every stack derives from its machine secrets, this one works without the Pulumi state. For a job that takes
+snapshots without the stack's secrets, add the recipient to `backup.recipients` in the stack file.
 
 The private half, the identity, is stored encrypted in the stack file as the secret {IDENTITY}. If the key
 exists, its recipient is printed again.
@@ -30,7 +28,7 @@ _EPILOG = f"""examples:
 def add(parsers: Parsers) -> None:
     """Register the command."""
     parser = add_command(
-        parsers, "key", run, summary="create or rotate the snapshot encryption key", about=_ABOUT, epilog=_EPILOG
+        parsers, "key", run, summary="create or rotate a further snapshot key", about=_ABOUT, epilog=_EPILOG
     )
     add_stack_option(parser, SINGLE_STACK)
     parser.add_argument(
@@ -41,10 +39,8 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the recipient of the newest key. Create the key first if there is none, or with --rotate."""
     stack = selected_stack(options)
-    # A file that still waits for its first recipient, as that of `kubeadm transcribe` does, is not valid yet.
-    needs_topology = options.rotate or get(stack.cluster, "backup", "recipients")
-    backup = load_topology(stack).backup if needs_topology else None
-    recipients = list(backup.recipients if backup else ())
+    backup = load_topology(stack).backup if options.rotate else None
+    recipients = backup.recipients if backup else ()
     identities_text = backend.secret_config(stack).get(IDENTITY, "")
     if options.rotate or not identities_text:
         identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
@@ -55,10 +51,6 @@ def run(options: argparse.Namespace) -> int:
     for index, configured in enumerate(recipients):
         if options.rotate and configured in older:
             backend.set_value(stack, f"backup.recipients[{index}]", recipient)
-            recipients[index] = recipient
             print_progress(f"backup.recipients[{index}] is now the new key; older snapshots can still be decrypted")
     print_result(recipient)
-    if recipient not in recipients:
-        print_progress(f"add this to the cluster in {stack.path.name}; `to` is a directory or s3://bucket/prefix:")
-        print_progress(keep_whole(f"  backup: {{ recipients: [{recipient}], to: backups }}", sys.stderr))
     return 0

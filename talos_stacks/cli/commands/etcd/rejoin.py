@@ -2,13 +2,14 @@
 
 import argparse
 
-from talos_stacks.cli.commands.reset import back_up_before, find_node
+from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
+from talos_stacks.cli.deployed.snapshots import back_up_before
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import label
@@ -16,7 +17,6 @@ from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup
 
 _ABOUT = """Erase /var on one control plane, including its local volumes, and let it join etcd again with a copy of
 the other members' data. This repairs a member that is corrupt, cannot start, stays a learner or was removed.
@@ -50,8 +50,6 @@ def run(options: argparse.Namespace) -> int:
             " `talos-stacks etcd restore SNAPSHOT`, which erases its /var and all writes after the snapshot"
         )
     lock, step = CommandLock(context), f"rejoin of {node.name}"
-    if context.topology.backup is None:
-        warn(describe_missing_backup(step))
     plan = f"{label(node)} will rejoin etcd, which erases all of its /var, including local volumes"
     if kept := run_async(lambda: read_kept_mounts(node, context.credentials, context.wait_options)):
         plan += f"; the data in {join_names(kept)} is kept"

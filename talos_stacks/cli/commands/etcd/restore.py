@@ -12,6 +12,7 @@ from talos_stacks.cli.commands.etcd.restore_origin import OPTION, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks
+from talos_stacks.cli.deployed.snapshots import own_keys
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -31,8 +32,7 @@ from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.proof import RunningEtcd, finish_restore
 from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
 from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.topology import Node, Topology
 
@@ -42,7 +42,7 @@ snapshot. Everything written to Kubernetes since the snapshot is lost.
 Use this after a permanent quorum loss, after a CORRUPT alarm, or with --discard-current to go back in time. The
 snapshot is decrypted and verified, and every control plane is queried. The command stops without changes if one is
 unreachable, or if the snapshot is another cluster's. Use --lost for a node that will never return with its data. The
-current data is saved first, if the stack has a key for snapshots.
+current data is saved first.
 
 All control planes that have etcd data are then reset at once: each erases its whole EPHEMERAL partition
 and reboots with its machine config. That partition is /var, so local volumes on the control planes
@@ -93,21 +93,20 @@ def run(options: argparse.Namespace) -> int:
     """Verify the snapshot and the quorum loss, then restore."""
     context = load_context(options, Requirements(control_planes=Aspect.ALL, cluster_name=True, besides=options.lost))
     control_planes = _remaining_control_planes(context, options.lost)
-    backup = context.topology.backup
-    storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
-    kept = run_async(lambda: _restore(options, context, control_planes, storage))
+    own = own_keys(context)
+    kept = run_async(lambda: _restore(options, context, control_planes, own))
     _print_next_steps(context, options.lost)
     warn_about_erased_disks(context, [node.name for node in control_planes], kept)
     return 0
 
 
 async def _restore(
-    options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], storage: SnapshotStorage
+    options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], own: OwnKeys
 ) -> dict[str, list[str]]:
     """Restore the snapshot, and return the mount points on each control plane that have kept their data."""
     credentials, wait_options = context.credentials, context.wait_options
-    with storage.reading(options.snapshot) as file, ExitStack() as cleanup:
-        snapshot = SnapshotFile(file, _age_identity(options, context))
+    with storage_for(context.topology, Path()).reading(options.snapshot) as file, ExitStack() as cleanup:
+        snapshot = SnapshotFile(file, _age_identity(options, own))
         database = snapshot.check(skip_hash=options.skip_hash_check)
         checkpoint = RestoreCheckpoint(context, database, _bootstrap_node(context.topology, control_planes))
         if await _resume(context, checkpoint, snapshot):
@@ -120,7 +119,8 @@ async def _restore(
             cleanup.enter_context(checkpoint.reserved(source.revision))
             kept = await _read_kept_mounts(context, [observation.machine for observation in observations])
             notes += _describe_kept_mounts(observations, kept)
-            await _clear_control_planes(options, context, observations, database, notes, cleanup)
+            backup = RestoreBackup(context, observations, own, _age_identity(options, own))
+            await _clear_control_planes(options, context, observations, database, notes, backup, cleanup)
             await _start_etcd(options, context, checkpoint, source)
     print_progress(
         f"{label(checkpoint.node)}: etcd is running from the snapshot; waiting for the other members to join"
@@ -199,6 +199,7 @@ async def _clear_control_planes(
     confirmed: Sequence[EtcdDataObservation],
     database: SnapshotVerifier,
     notes: Sequence[str],
+    backup: RestoreBackup,
     locks: ExitStack,
 ) -> None:
     """Confirm, save the current data, and leave every control plane waiting for the bootstrap."""
@@ -209,7 +210,6 @@ async def _clear_control_planes(
         lock = CommandLock(context)
     else:  # No update makes progress, and the lock of a failed one must not delay the repair.
         lock = CommandLock(context, "without an etcd leader, the restore does not wait", is_optional=True)
-    backup = RestoreBackup(context, confirmed, _age_identity(options, context))
     _confirm(options, context, confirmed, database, [*notes, *backup.describe()])
     locks.enter_context(lock.held())
     if not await backup.save():
@@ -294,11 +294,9 @@ def _bootstrap_node(topology: Topology, control_planes: Sequence[Node]) -> Node:
     return topology.bootstrap if topology.bootstrap in control_planes else control_planes[0]
 
 
-def _age_identity(options: argparse.Namespace, context: ClusterContext) -> str:
+def _age_identity(options: argparse.Namespace, own: OwnKeys) -> str:
     """Return the age identity, or "" if there is none. Only an unencrypted snapshot can be read without one."""
-    if options.identity:
-        return read_identity(options.identity)
-    return context.state.config.get(IDENTITY, "") if context.state else ""
+    return read_identity(options.identity) if options.identity else own.identity
 
 
 def _confirm(

@@ -8,38 +8,33 @@ from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.copy import copy_database
-from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipient, local_storage, storage_for
+from talos_stacks.lifecycle.snapshots.names import snapshot_name
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget, default_storage
 
 
 class RestoreBackup:
-    """The snapshot of the current data. Without ``backup``, it is encrypted to the key of the restored snapshot."""
+    """The snapshot of the current data. Without any other key, it is encrypted to that of the restored snapshot."""
 
-    def __init__(self, context: ClusterContext, observations: Sequence[EtcdDataObservation], identity: str) -> None:
-        backup, folder = context.topology.backup, context.stack.folder
+    def __init__(
+        self, context: ClusterContext, observations: Sequence[EtcdDataObservation], own: OwnKeys, identity: str
+    ) -> None:
+        target = SnapshotTarget.of(context.topology, context.stack.folder, own)
         self._context = context
-        self._own_identity = context.state.config.get(IDENTITY) if context.state else None
         self._sources = sorted((node for node in observations if node.has_data), key=_applied_index, reverse=True)
-        self._recipients: Sequence[str] = ()
-        self._storages = [local_storage(folder)]  # the bucket may run in the broken cluster
-        if backup:
-            self._recipients = backup.recipients
-            self._storages = list(dict.fromkeys([storage_for(backup, folder), *self._storages]))
-        elif identity:
+        self._recipients: Sequence[str] = target.recipients
+        local = default_storage(context.topology.stack, context.stack.folder)  # the bucket may run in this cluster
+        self._storages = list(dict.fromkeys([target.storage, local]))
+        if identity and not self._recipients:
             self._recipients = [str(key.to_public()) for key in keys.identities(identity)]
 
     def describe(self) -> Iterator[str]:
         """Yield what `save` will do, for the confirmation."""
         if self._sources and self._recipients:
             yield f"the current etcd data is saved in {self._storages[0].to} first"
-            for warning in check_own_recipient(self._context.topology.backup, self._own_identity):
-                yield f"WARNING: {warning}"
         elif self._sources:
-            yield (
-                "WARNING: the current etcd data is not saved, because there is no key to encrypt it to; to save it,"
-                f" run `talos-stacks etcd key --stack {self._context.stack.name}` first, or pass --identity"
-            )
+            yield "WARNING: the current etcd data is not saved, because there is no key for it; pass --identity"
 
     async def save(self) -> bool:
         """Store the snapshot, and return False if one was announced but could not be stored."""

@@ -5,7 +5,8 @@ from functools import partial
 from pathlib import Path
 
 from talos_stacks.cli.commands.reset import find_node
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.cluster_context import load_context, run_async
+from talos_stacks.cli.deployed.snapshots import snapshot_target
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -15,25 +16,25 @@ from talos_stacks.cli.options import (
     add_stack_option,
     add_talosconfig_option,
 )
-from talos_stacks.cli.output.terminal import print_json, print_result, warn
+from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.lifecycle.snapshots.copy import copy_database
-from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, UnreachableError
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, check_own_recipient, check_recipients, storage_for
+from talos_stacks.lifecycle.snapshots.names import snapshot_name
+from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
-from talos_stacks.topology.settings import Backup
 
-_ABOUT = """Save an encrypted snapshot of etcd in the place that `backup.to` names. It is encrypted to
-`backup.recipients`, and any age tool can decrypt it.
+_ABOUT = """Save an encrypted snapshot of etcd in the place that `backup.to` names, or else in backups/STACK. It is
+encrypted with age, to the stack's own key and to `backup.recipients`.
 
 The snapshot comes from a healthy voting member, and the leader is tried last. If the stream fails, the next member
 is tried. The snapshot is verified against its SHA-256 hash and encrypted while it streams, so it is never on disk in
 plaintext.
 
-It is saved in `backup.to`, named after the cluster and the time, and only appears there once it is
-complete. The Talos role os:etcd:backup is sufficient. A bucket's credentials come from the same
+It is named after the cluster and the time, and only appears once it is complete. With `backup.recipients`,
+the Talos role os:etcd:backup is sufficient. A bucket's credentials come from the same
 variables as for `pulumi login s3://...`, such as AWS_ACCESS_KEY_ID, or from the machine's role."""
 _EPILOG = """examples:
   talos-stacks etcd snapshot --stack prod
@@ -60,8 +61,10 @@ def run(options: argparse.Namespace) -> int:
         raise CliError(f"{options.out} already exists; choose another file, or overwrite it with --force")
     targets = [options.copy_from] if options.copy_from else []
     context = load_context(options, Requirements(targets=targets, release=False))
-    backup = _backup_settings(context)
-    storage, name = storage_for(backup, context.stack.folder), snapshot_name(context.name)
+    if errors := list(check_recipients(context.topology)):
+        raise CliError(context.stack.format_findings(errors))
+    target = snapshot_target(context)
+    storage, name = target.storage, snapshot_name(context.name)
     if options.out:
         storage, name = SnapshotStorage(str(options.out.parent), Path()), options.out.name
     if options.copy_from:
@@ -73,7 +76,7 @@ def run(options: argparse.Namespace) -> int:
     async def store() -> StoredSnapshot:
         try:
             return await take(
-                context.credentials, storage, backup.recipients, wait_options=context.wait_options, name=name
+                context.credentials, storage, target.recipients, wait_options=context.wait_options, name=name
             )
         except UnreachableError:
             raise
@@ -86,19 +89,3 @@ def run(options: argparse.Namespace) -> int:
     else:
         print_result(str(snapshot))
     return 0
-
-
-def _backup_settings(context: ClusterContext) -> Backup:
-    """Return the stack file's `backup` settings. Raises CliError if they are missing or invalid."""
-    backup = context.topology.backup
-    if backup is None:
-        raise CliError(
-            f"{context.stack.path.name} has no `backup` settings; `talos-stacks etcd key --stack {context.stack.name}`"
-            " creates a key and shows what to add"
-        )
-    if errors := list(check_recipients(backup)):
-        raise CliError(context.stack.format_findings(errors))
-    identity = context.state.config.get(IDENTITY) if context.state else None
-    for warning in check_own_recipient(backup, identity):
-        warn(f"{context.stack.path.name}: {warning}")
-    return backup

@@ -125,11 +125,11 @@ def _state(status: Status) -> str:
 
 
 def _read_snapshot(stack: StackFile, topology: Topology) -> Row | None:
-    if topology.backup is None:
+    if topology.backup is False:
         return None
     snapshot: Row = dict.fromkeys(("taken", "ageSeconds", "error"))
     try:
-        taken = newest_snapshot_time(topology.name, storage_for(topology.backup, stack.folder))
+        taken = newest_snapshot_time(topology.name, storage_for(topology, stack.folder))
     except SnapshotError as error:
         return snapshot | {"error": str(error)}
     if taken is None:

@@ -1,0 +1,19 @@
+"""Find the keys of the stack's snapshots before the program has registered its machine secrets."""
+
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, OwnKeys
+from talos_stacks.machinery import Bundle
+from talos_stacks.machinery.secrets import from_properties
+from talos_stacks.pulumi_state import StateIndex, tokens
+
+from .plan import Plan
+
+
+def snapshot_keys(plan: Plan, state: StateIndex, corrected: Bundle | None = None) -> OwnKeys:
+    """Use the secrets that the state will have after this update. ``corrected`` replaces the stored ones."""
+    etcd_ca = plan.secrets_source.etcd_ca if plan.secrets_source else None
+    secrets = state.only(tokens.SECRETS)
+    if corrected:
+        etcd_ca = corrected.etcd
+    elif stored := secrets.output("machineSecrets") if secrets else None:
+        etcd_ca = from_properties(stored).etcd
+    return OwnKeys(etcd_ca, plan.config.get(IDENTITY) or "")

@@ -1,0 +1,101 @@
+"""The snapshot that a stack without settings takes of the cluster in memory."""
+
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from talos_stacks.health.etcd import DATA
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.precaution import Precaution
+from talos_stacks.lifecycle.snapshots.retention import expired_snapshots
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.topology import TopologyError, load
+from tests.e2e.support.small import small_cluster
+from tests.lifecycle.snapshots.files import cluster_snapshot
+
+OWN = OwnKeys(generate_secrets("v1.6").etcd)
+
+
+def topology_of(**settings):
+    return load(small_cluster("bare-metal") | {"name": "demo"} | settings, stack="prod")
+
+
+def automatic(day, hour):
+    return f"demo-202001{day:02}T{hour:02}0000Z.auto.db.age"
+
+
+def plaintext(path):
+    with path.open("rb") as file:
+        opened = SnapshotFile(file, OWN.identity)
+        return opened.read_at(0, opened.check().size)
+
+
+@pytest.fixture
+def precaution(memory, tmp_path, default_snapshots):
+    memory.etcd.snapshot = cluster_snapshot([])
+    target = SnapshotTarget.of(topology_of(), tmp_path, OWN)
+    return Precaution("step", target, memory.control_planes, [memory.credentials], memory.wait_options())
+
+
+async def test_snapshot_is_private_ignored_by_git_and_opens_with_the_machine_secrets(precaution, memory, tmp_path):
+    assert await precaution.take()
+    (saved,) = (tmp_path / "backups/prod").glob("demo-2*.db.age")
+    assert saved.read_bytes().startswith(b"age-encryption.org") and plaintext(saved) == memory.etcd.snapshot
+    assert [path.stat().st_mode & 0o777 for path in (saved.parent, saved)] == [0o700, 0o600]
+    assert newest_snapshot_time("demo", precaution.target.storage)
+    subprocess.run(["git", "init", "--quiet"], cwd=tmp_path, check=True)
+    assert subprocess.check_output(["git", "status", "--porcelain"], cwd=tmp_path) == b""
+
+
+@pytest.mark.parametrize(("settings", "left"), [({}, 5), ({"backup": {"to": "backups/prod"}}, 20)])
+async def test_only_automatic_snapshots_in_the_default_folder_expire(precaution, tmp_path, settings, left):
+    folder = tmp_path / "backups/prod"
+    folder.mkdir(parents=True)
+    others = ["demo-20190101T000000Z.db.age", "demo-before-destroy-20190101T000000Z.db.age", "a" + automatic(1, 1)]
+    for name in (*others, *(automatic(1, hour) for hour in range(20))):
+        (folder / name).touch()
+    await replace(precaution, target=SnapshotTarget.of(topology_of(**settings), tmp_path, OWN)).take()
+    assert len(list(folder.glob("demo-2020*"))) == left and all((folder / name).exists() for name in others)
+
+
+def test_repeated_attempts_do_not_displace_the_first_snapshot_of_a_day():
+    names = [automatic(day, hour) for day in range(1, 10) for hour in range(10)]
+    kept = sorted(set(names) - set(expired_snapshots("demo", reversed(names))))
+    assert kept == [*(automatic(day, 0) for day in range(5, 10)), *(automatic(9, hour) for hour in range(5, 10))]
+
+
+async def test_without_quorum_a_database_file_is_copied(precaution, memory, tmp_path):
+    memory["cp1"].stop_etcd()
+    memory["cp2"].stop_etcd()
+    memory["cp3"].files[DATA] = memory.etcd.snapshot[:-32]
+    assert not await precaution.take()
+    (saved,) = (tmp_path / "backups/prod").glob("demo-without-quorum-*")
+    assert plaintext(saved) == memory.etcd.snapshot
+
+
+async def test_copy_that_fails_does_not_block_a_repair(precaution, memory, tmp_path):
+    memory["cp1"].stop_etcd()
+    memory["cp2"].stop_etcd()
+    (tmp_path / "backups").touch()
+    assert not await precaution.take()
+
+
+def test_derived_key_never_changes_and_ignores_line_breaks():
+    recipient = "age1tn6qfjcrdq33fp0q73dlwqayk8dylacn3p7z9f4eljqzsvaeg4fsmtm9vp"
+    for text in (
+        "-----BEGIN X-----\nYWJj\nZGVm\n-----END X-----\n",
+        "-----BEGIN X-----\r\nYWJjZGVm\r\n-----END X-----",
+    ):
+        assert keys.recipient_of(keys.derive_identity(text)) == recipient
+
+
+@pytest.mark.parametrize("value", [True, 0, "false"])
+def test_only_false_opts_out(value):
+    assert topology_of(backup=False).backup is False
+    with pytest.raises(TopologyError, match=r"^backup: ") as raised:
+        topology_of(backup=value)
+    assert len(raised.value.findings) == 1
