@@ -9,6 +9,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
+from talos_stacks.utilities.secret_patterns import URL_CREDENTIALS as URL_CREDENTIALS
+from talos_stacks.utilities.secret_patterns import has_credential
+
 WARNING_PREFIX = "warning: "
 """Starts a progress line that is a warning."""
 
@@ -43,14 +46,6 @@ def parse_path(text: str) -> Path:
     return tuple(int(part) if part.isdecimal() else part for part in _PART.findall(text))
 
 
-URL_CREDENTIALS = r"https?://[^/@\s]+@|://[^/@\s:]+:[^/@\s]+@"
-"""A regular expression for credentials in a URL."""
-_SECRET = re.compile(
-    rf"AGE-SECRET-KEY-|{URL_CREDENTIALS}|[?&][\w.-]*(?:token|key|secret|password|signature|sig)=", re.IGNORECASE
-)
-"""Text that is always a secret, wherever it appears: an age identity, or a URL with credentials."""
-
-
 def show(value: object) -> str:
     """Format a value for a message: one short line, with anything that could be a secret left out."""
     match value:
@@ -61,7 +56,7 @@ def show(value: object) -> str:
         case bool():
             return "true" if value else "false"
         case str():
-            if _SECRET.search(value):
+            if has_credential(value):
                 return "a string that contains a secret"
             return "a block of text" if "-----BEGIN" in value or "\n" in value.strip() else _text(value)
         case int() | float():

@@ -4,7 +4,6 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
 from talos_stacks.findings import Finding, Location, Path
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.documents import PatchDocument, parse
 from talos_stacks.machineconfig.paths import setting_of, without_indexes
@@ -13,24 +12,11 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.fields import ANY
 from talos_stacks.machinery.yaml.entries import Entry
-from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
-from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
-from talos_stacks.topology.platforms.bare_metal.bmc import Bmc
+from talos_stacks.topology.platforms import platform_secrets
+from talos_stacks.topology.secret_names import PROGRAM_CREDENTIALS
 from talos_stacks.utilities.trees import is_within
 
-_ALWAYS_CREDENTIALS = frozenset(
-    (
-        IDENTITY,
-        MACHINE_SECRETS_KEY,
-        RECOVERED_SECRETS_KEY,
-        BOOTSTRAP_TOKEN_KEY,
-        Bmc.model_fields["username_secret"].default,
-        Bmc.model_fields["password_secret"].default,
-        *(name for platform in PLATFORMS.values() for name in platform.secrets),
-    )
-)
 _UNINTERPRETED = (("machine", "env"), ("cluster", "inlineManifests", ANY, "contents"))
 """Other settings in which the checks judge only the form of a secret."""
 
@@ -49,7 +35,7 @@ class RestrictedUse:
 
 def program_credentials(topology: Topology) -> frozenset[str]:
     """Return the names of the secrets that only the program needs, such as the platform's credential."""
-    return _ALWAYS_CREDENTIALS.union(platform_secrets(topology))
+    return PROGRAM_CREDENTIALS.union(platform_secrets(topology))
 
 
 def credential_warnings(plan: Plan) -> Iterator[Finding]:

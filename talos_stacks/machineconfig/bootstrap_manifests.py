@@ -56,7 +56,7 @@ def _read(patch: Patch, values: Mapping[str, str]) -> Iterator[tuple[str, list[A
         if values and patch.secrets:
             filled = parse_objects(declared(resolve_patch_secrets(patch, values).text).manifests[name])
             if filled is None or len(filled) != len(objects):
-                message = "is no valid manifest with the real value of a secret, which may need `| flow`"
+                message = "is no valid manifest with the real value of a secret"
                 raise FindingsError([redact_finding(Finding(Location(patch.file), "", ""), message, [patch])])
             objects = filled
         yield name, objects

@@ -11,6 +11,7 @@ from typing import Any
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.documents import Entry, parse
+from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START
 from talos_stacks.machineconfig.model import Patch, redact_finding
 from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets
 from talos_stacks.machineconfig.render import has_content
@@ -21,7 +22,6 @@ Secrets = dict[str, dict[str, Any]]
 """Secret objects by ``namespace/name``."""
 
 _GITOPS_KEYS = ("controlplane/68-argocd-key.yaml", "controlplane/68-flux-key.yaml")
-_DOCUMENT_START = re.compile(r"^(?=---\s)", re.MULTILINE)
 _KIND = re.compile(r"kind[\"']?\s*:\s*[\"']?Secret\b")
 """Spares parsing the documents that cannot be Secrets, such as large CRDs."""
 DATA_KEYS = ("data", "stringData")
@@ -32,7 +32,7 @@ def split_manifest(manifest: Patch) -> tuple[Patch | None, Patch | None]:
     """Return a manifest's other objects and its Secrets, each with its line map, or None if there are none."""
     rows: dict[bool, list[tuple[int, str]]] = {False: [], True: []}
     line = 1
-    for document in filter(None, _DOCUMENT_START.split(manifest.text)):
+    for document in filter(None, DOCUMENT_START.split(manifest.text)):
         rows[_has_only_secrets(document)] += enumerate(document.removesuffix("\n").split("\n"), line)
         line += document.count("\n")
     return (_excerpt(manifest, rows[False]), _excerpt(manifest, rows[True])) if rows[True] else (manifest, None)
@@ -66,7 +66,7 @@ def secret_objects(patches: Iterable[Patch], values: Mapping[str, str]) -> Secre
     for patch in patches:
         filled = _secrets_in(resolve_patch_secrets(patch, values).text)
         if filled.keys() != _secrets_in(patch.text).keys():
-            message = "is no valid Secret with the real value of a secret, which may need `| flow`"
+            message = "is no valid Secret with the real value of a secret"
             raise FindingsError([redact_finding(Finding(Location(patch.file), "", ""), message, [patch])])
         secrets |= filled
     return secrets

@@ -126,7 +126,7 @@ def _folder_manifests(
         yield Finding.at(("manifests", "folders", index), name, *_empty_folder_error(name, sources))
     for path, source in sources.files(folder):
         try:
-            patch = TemplateFile(sources, path, source).patch({"cluster": topology})
+            patch = TemplateFile(sources, path, source, topology.name).patch({"cluster": topology})
         except TemplateRenderError as error:
             uses_node = error.message.startswith(_NODE_VARIABLE_ERRORS)
             message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.hint)

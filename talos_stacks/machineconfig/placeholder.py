@@ -5,13 +5,13 @@ and how many times ``| flow`` has quoted it, so that any value can be escaped co
 """
 
 import base64
-import json
 import re
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
-from functools import lru_cache
+from dataclasses import dataclass, field, replace
+from functools import lru_cache, partial
 
-from talos_stacks.findings import Finding, secret_placeholder
+from talos_stacks.findings import Finding, Path, secret_placeholder
+from talos_stacks.machineconfig.embedded_yaml import fill_yaml, properties_of, quoted
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_secrets
 from talos_stacks.machinery.secrets import KEY_PAIR_NAMES, STRING_PATHS, encode_pem
@@ -20,15 +20,12 @@ from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNod
 from talos_stacks.releases.talos_features import FAST_SECRETS_CONTRACT
 
 _PREFIX = "s3cr3t7x"
-_PLACEHOLDER = re.compile(rf"{_PREFIX}((?:[0-9a-f]{{2}})+)(?:zz)?L([0-9])")
+_PLACEHOLDER = re.compile(rf"{_PREFIX}((?:[0-9a-f]{{2}})+)(?:zz)?[LS]([0-9])")
+_SOURCE_PLACEHOLDER = re.compile(rf"{_PREFIX}[0-9a-fz]+S")
 _MARK = re.compile(r"<secret [\w-]+>")
 _PEM_START = "-----BEGIN "
 _PEM_BLOCK = re.compile(rf"\|\n( +)({_PEM_START}.*(?:\n\1.+)*)")
 """A certificate or key as documents store it: a PEM block scalar rather than base64."""
-_PROPERTIES = re.compile(r"(?:[&!]\S*\s+)*")
-"""A YAML anchor or tag before a value."""
-_NOT_IN_YAML = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
-"""Characters that JSON leaves unescaped, but that YAML forbids or treats as line breaks."""
 _UNQUOTED = frozenset(("bool", "int", "int32", "uint", "uint8", "uint16", "uint32", "uint64", "filemode", "ports"))
 """The scalar types that Talos cannot decode from a quoted string."""
 _NUMBER = re.compile(r"[-+]?[0-9][0-9xob_]*|true|false")
@@ -41,15 +38,15 @@ def placeholder_bundle() -> Bundle:
     return generate_secrets(str(FAST_SECRETS_CONTRACT))
 
 
-def placeholder(name: str, quoted: int = 0) -> str:
-    """Return the placeholder for ``secret(name)``, quoted ``quoted`` times. Its length is valid for base64."""
+def placeholder(name: str, depth: int = 0) -> str:
+    """Return the placeholder for ``secret(name)``, quoted ``depth`` times. Its length is valid for base64."""
     code = name.encode().hex()
-    return f"{_PREFIX}{code}{'' if len(code) % 4 else 'zz'}L{quoted}"
+    return f"{_PREFIX}{code}{'' if len(code) % 4 else 'zz'}L{depth}"
 
 
-def has_only_yaml_characters(text: str) -> bool:
-    """Return whether YAML reads a text unchanged once it is quoted as JSON."""
-    return not _NOT_IN_YAML.search(text)
+def as_source(text: str) -> str:
+    """Mark a placeholder as that of a secret which the import of release 0.11.0 may have stored as YAML source."""
+    return f"{text[:-2]}S{text[-1]}"
 
 
 def read_placeholder(text: str) -> tuple[str, bool] | None:
@@ -82,9 +79,7 @@ def increment_quote_depth(text: str) -> str:
     """Increment the quote depth of every placeholder in a text that was just encoded as JSON."""
     if _PREFIX not in text:
         return text
-    return _PLACEHOLDER.sub(
-        lambda match: placeholder(_secret_name(match), min(int(match[2]) + 1, _MAX_QUOTE_DEPTH)), text
-    )
+    return _PLACEHOLDER.sub(lambda match: f"{match[0][:-1]}{min(int(match[2]) + 1, _MAX_QUOTE_DEPTH)}", text)
 
 
 def with_markers(text: str) -> str:
@@ -95,6 +90,11 @@ def with_markers(text: str) -> str:
 def is_marker(text: str) -> bool:
     """Return whether a text is exactly one secret marker."""
     return _MARK.fullmatch(text) is not None
+
+
+def markers_in(text: str) -> list[str]:
+    """Return the secret markers in a text."""
+    return _MARK.findall(text)
 
 
 def has_marker(text: str) -> bool:
@@ -171,15 +171,25 @@ def substitute_secrets(text: str, values: Mapping[str, str]) -> str:
     A scalar that contains a secret is quoted, except for a number or boolean in a field of that type. Line numbers do
     not change. Placeholders that are not in ``values`` are kept. Raises ConfigError if the text is not valid YAML.
     """
-    return _rewrite_scalars(text, lambda node, kind, source: _format_scalar(node, kind, source, values))
+    return _rewrite_scalars(text, partial(_format_scalar, _Filling(values)))
+
+
+def substitute_in_manifest(text: str, values: Mapping[str, str]) -> str:
+    """Substitute secret values in a manifest, as ``substitute_secrets`` does in the manifests of a patch."""
+    return fill_yaml(text, _Filling(values))
+
+
+def is_manifest_path(path: Path) -> bool:
+    """Return whether a path in a document of a patch holds an inline manifest. An EtcFileConfig has a file instead."""
+    return path[-1:] == ("manifest",) or (len(path) > 1 and path[-1] == "contents")
 
 
 def replace_secret_scalars(text: str, replacement: Callable[[ScalarNode, Type | None], str | None]) -> str:
     """Replace whole scalars that contain a placeholder, given their Talos type, or keep those that get None."""
 
-    def rewrite(node: ScalarNode, kind: Type | None, source: str) -> str:
+    def rewrite(node: ScalarNode, kind: Type | None, _path: Path, source: str) -> str:
         new = replacement(node, kind)
-        anchors = re.findall(r"&\S+ ", _properties(source))
+        anchors = re.findall(r"&\S+ ", properties_of(source))
         return source if new is None else "".join(anchors) + new + "\n" * source.count("\n")
 
     return _rewrite_scalars(text, rewrite)
@@ -190,55 +200,64 @@ def secrets_in(text: str) -> list[str]:
     return [_secret_name(match) for match in _PLACEHOLDER.finditer(text)]
 
 
-def _rewrite_scalars(text: str, rewrite: Callable[[ScalarNode, Type | None, str], str]) -> str:
+def _rewrite_scalars(text: str, rewrite: Callable[[ScalarNode, Type | None, Path, str], str]) -> str:
     if _PREFIX not in text:
         return text
-    scalars = (scalar for root in compose(text) for scalar in _scalars(root, _kind_of(root)))
-    by_offset = {  # aliases are skipped
-        node.start_mark.index: (node, kind) for node, kind in scalars if not text.startswith("*", node.start_mark.index)
+    scalars = (scalar for root in compose(text) for scalar in _scalars(root, _kind_of(root), ()))
+    # Aliases are skipped.
+    by_offset = {
+        found[0].start_mark.index: found for found in scalars if not text.startswith("*", found[0].start_mark.index)
     }
-    for _, (node, kind) in sorted(by_offset.items(), reverse=True):
+    for _, (node, kind, path) in sorted(by_offset.items(), reverse=True):
         if _PREFIX in node.value:
             start, end = node.start_mark.index, node.end_mark.index
-            text = text[:start] + rewrite(node, kind, text[start:end]) + text[end:]
+            text = text[:start] + rewrite(node, kind, path, text[start:end]) + text[end:]
     return text
-
-
-def _properties(source: str) -> str:
-    match = _PROPERTIES.match(source)
-    return match[0] if match else ""
 
 
 def child_type_of(kind: Type | None, key: str | int) -> Type | None:
     """Return the Talos type at a key of a struct, map or list, or None if it is unknown."""
     if isinstance(kind, Struct):
-        field = kind.by_name.get(str(key))
-        return field.type if field else None
+        own = kind.by_name.get(str(key))
+        return own.type if own else None
     return kind.item if isinstance(kind, ListOf | MapOf) else None
 
 
-def _format_scalar(node: ScalarNode, kind: Type | None, source: str, values: Mapping[str, str]) -> str:
-    before = _properties(source)
-    in_quotes = source[len(before) : len(before) + 1] == '"'
-    value = _PLACEHOLDER.sub(lambda match: _escaped_value(match, values, in_quotes), node.value)
+@dataclass(frozen=True)
+class _Filling:
+    """Secret values by name. ``unquoted`` counts the levels of quotes that parsers have removed from the text."""
+
+    values: Mapping[str, str] = field(repr=False)
+    unquoted: int = 0
+
+    def is_in(self, text: str) -> bool:
+        return has_placeholder(text)
+
+    def may_be_source(self, text: str) -> bool:
+        return bool(_SOURCE_PLACEHOLDER.search(text))
+
+    def fill(self, text: str) -> str:
+        return _PLACEHOLDER.sub(self._escaped_value, text)
+
+    def within(self, node: ScalarNode) -> "_Filling":
+        return replace(self, unquoted=self.unquoted + (node.style == '"'))
+
+    def _escaped_value(self, match: re.Match[str]) -> str:
+        if _secret_name(match) not in self.values:
+            return match[0]
+        value = self.values[_secret_name(match)]
+        for _ in range(int(match[2]) - self.unquoted):
+            value = quoted(value)[1:-1]
+        return value
+
+
+def _format_scalar(filling: _Filling, node: ScalarNode, kind: Type | None, path: Path, source: str) -> str:
+    before = properties_of(source)
+    inner = filling.within(node)
+    value = fill_yaml(node.value, inner) if is_manifest_path(path) else inner.fill(node.value)
     if isinstance(kind, Scalar) and kind.name in _UNQUOTED and node.tag == PLAIN and _NUMBER.fullmatch(value):
         return before + value
-    return f"{before}{_quoted(value)}" + "\n" * (source.count("\n") - before.count("\n"))
-
-
-def _quoted(value: str) -> str:
-    """Quote a string so that it is valid in both JSON and YAML, since an inline manifest is parsed as YAML again."""
-    return _NOT_IN_YAML.sub(lambda match: f"\\u{ord(match[0]):04x}", json.dumps(value, ensure_ascii=False))
-
-
-def _escaped_value(match: re.Match[str], values: Mapping[str, str], in_quotes: bool) -> str:
-    """Return a secret's value, escaped once per quote level, minus the level that the YAML parser removed."""
-    if _secret_name(match) not in values:
-        return match[0]
-    value = values[_secret_name(match)]
-    for _ in range(int(match[2]) - in_quotes):
-        value = _quoted(value)[1:-1]
-    return value
+    return f"{before}{quoted(value)}" + "\n" * (source.count("\n") - before.count("\n"))
 
 
 def _secret_name(match: re.Match[str]) -> str:
@@ -253,15 +272,15 @@ def _kind_of(root: Node) -> Type | None:
     return DOCUMENTS.get(kind) if kind else V1ALPHA1
 
 
-def _scalars(node: Node, kind: Type | None) -> Iterator[tuple[ScalarNode, Type | None]]:
-    """Yield every scalar with its Talos type. Keys have no type."""
+def _scalars(node: Node, kind: Type | None, path: Path) -> Iterator[tuple[ScalarNode, Type | None, Path]]:
+    """Yield every scalar with its Talos type and its path. Keys have neither."""
     if isinstance(node, ScalarNode):
-        yield node, kind
+        yield node, kind, path
     elif isinstance(node, SequenceNode):
         for index, item in enumerate(node.value):
-            yield from _scalars(item, child_type_of(kind, index))
+            yield from _scalars(item, child_type_of(kind, index), (*path, index))
     elif isinstance(node, MappingNode):
         for key, value in node.value:
-            yield from _scalars(key, None)
+            yield from _scalars(key, None, ())
             name = key.value if isinstance(key, ScalarNode) else ""
-            yield from _scalars(value, child_type_of(kind, name))
+            yield from _scalars(value, child_type_of(kind, name), (*path, name))

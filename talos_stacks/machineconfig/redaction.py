@@ -10,12 +10,10 @@ and so is a boolean that is written as a string, as in a flag or a sysctl.
 """
 
 import hashlib
-import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
-from itertools import pairwise
 from typing import Any
 
 from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
@@ -26,6 +24,7 @@ from talos_stacks.machinery.scalars import KINDS
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
 from talos_stacks.utilities.masking import contains_secret
+from talos_stacks.utilities.secret_patterns import SWITCHES, is_clearly_public, is_sensitive_name, may_have_secret
 
 MACHINE_SECRET_PATHS: dict[tuple[str, ...], str] = {
     ("machine", "token"): "trustdinfo.token",
@@ -47,7 +46,7 @@ DocumentPath = tuple[str, Path]
 """A document title and a path. It refers to a value, or to a map or document that is redacted as a whole."""
 
 _SECRET_KEYS = frozenset(("key", "auth", "token", "secret", "psk"))
-_NAMES_A_KEY = frozenset(
+NAMES_A_KEY = frozenset(
     (
         "registerWithTaints",
         "taints",
@@ -59,52 +58,16 @@ _NAMES_A_KEY = frozenset(
     )
 )
 """The Kubernetes structures whose ``key`` is the name of a taint, a label or an entry."""
-_KEYWORD = r"secret|(?<!by)pass(?:word|wd|phrase)?(?![a-z])|token|credential|private[-_.]?key|preshared|api[-_.]?key"
-_SENSITIVE_KEY = re.compile(_KEYWORD, re.I)
 _SECRET_SECTIONS = frozenset(("auth", "environment"))
 """Keys under which everything is hidden."""
-_POD_ENV_VALUE = ["env", "value"]
-"""The last keys in the path of a pod's environment variable value, whose name is a sibling."""
+_FREE_TEXTS = frozenset(("args", "command", "content", "contents"))
+_FREE_MAPS = frozenset(("env", "extraManifestHeaders", "extraTags", "headers", "variables"))
+"""The keys of texts and maps that Talos passes to programs which it does not know."""
 _ALWAYS_SECRET_KEYS = frozenset(
     ("auth", "authorization", "identitytoken", "passphrase", "password", "presharedkey", "privatekey", "psk")
 )
 """Lowercase Talos keys whose value is always a secret."""
 _IDENTITY = ("clientIdentity", "key")
-CONFIG_FILE_SECRET = re.compile(
-    r"""
-    ^[\s\#]*MONITOR[ \t]+\S+[ \t]+\d+[ \t]+\S+[ \t]+(?!\$)\S+[ \t]+\w
-    | ^[\s\#]*CERTIDENT[ \t]+\S
-    | (?:^[\s\#]*|[;{][ \t]*|\b(?:login|neighbor)[ \t]+\S+[ \t]+)
-      (?:password|passwd|secret|requirepass|auth_pass|r[ow]community6?)[ \t]+(?:"[^"\n]+"|[^\s"=:$/]\S*[ \t]*(?:$|;))
-    | ^[\s\#]*(?:psk|PresharedKey|PrivateKey)[ \t]*=[ \t]*[^\s$]
-    | ^[\s\#]*\d+[ \t]+(?:MD5|SHA\d+|AES\d+)[ \t]+\S
-    | \b(?:Bearer|Basic)[ ]+[\w.+/=~-]{16,}
-    | \$(?:1|2[aby]|5|6|y|apr1|argon2id?)\$[\w./$=,+]{12,}
-    | --(?:[a-z]+-)?(?:password|token|auth-?key)[ ]+[^\s$-]
-    """,
-    re.IGNORECASE | re.MULTILINE | re.VERBOSE,
-)
-"""A secret in a format that does not assign it with ``=`` or ``:`` to a telling name.
-
-These are NUT's upsmon.conf, a keyword with its value (.netrc, BIRD, FRR, keepalived, Redis, SNMP), Wi-Fi and WireGuard
-keys, NTP keys, HTTP credentials, password hashes and command-line flags."""
-_SECRET_PATTERNS = (
-    CONFIG_FILE_SECRET,
-    re.compile(r"-----BEGIN |AGE-SECRET-KEY-"),
-    re.compile(r"://[^/@\s]+@"),
-    re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b"),
-    re.compile(rf"(?:{_KEYWORD})[\w.-]*[\"']?\s*[:=]\s*\S", re.I),
-)
-"""Also a PEM block, an age identity, URL credentials, a kubeadm token, and a secret assigned to its name in a text."""
-_REFERENCE = re.compile(
-    rf"(?:{_KEYWORD})[\w.-]*?(?:(?:ref|name|namespace)[\"']?\s*:|[\"']?\s*:[ \t]*(?:$|[{{\[]|[\"']?(?:true|false)\b))",
-    re.IGNORECASE | re.MULTILINE,
-)
-"""A key in a Kubernetes manifest that is not itself a secret: a Secret reference, a nested section or a boolean."""
-_DIGEST = re.compile(r"\b[0-9a-f]{32,}\b")
-_ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
-_SECRET_KIND = re.compile(r"""\bkind["']?\s*:\s*(?:[&!]\S*\s+)*["']?Secret(?:List)?\b""")
-_SECRET_DATA = re.compile(r"""\b(?:data|stringData)["']?\s*:""")
 _REWRITTEN_TYPES = ("duration", "address", "prefix", "addressport", "mac", "url")
 """The types whose values Talos writes in its own form, such as 5m0s for 5m."""
 _FREE_TEXT_TYPES = frozenset(("string", "arg", "base64", "cel", "url"))
@@ -128,8 +91,6 @@ _PUBLIC_TEXTS = """
 """The settings with strings whose format Talos, the topology or the kernel determines."""
 _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())
 _PUBLIC_DOCUMENT_KEYS = frozenset(("apiVersion", "kind", "name", "hostname"))
-_SWITCHES = frozenset(("true", "false", "1", "0", "yes", "no", "on", "off", "enabled", "disabled", ""))
-"""Lowercase texts that only turn something on or off. No credential is one of them, whatever its source was."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -270,7 +231,7 @@ class _LiveClassifier:
             return (title, path), True
         if not isinstance(value, str | int | float) or isinstance(value, bool) or value in self._desired_strings:
             return None
-        if isinstance(value, str) and value.lower() in _SWITCHES and not self._matches_secret.is_in(value):
+        if isinstance(value, str) and value.lower() in SWITCHES and not self._matches_secret.is_in(value):
             return None
         if self._matches_secret(value):
             return (title, path), True
@@ -301,38 +262,40 @@ def is_hidden(title: str, path: Path, value: object) -> bool:
     return title != MAIN and looks_secret(tuple(key for key in setting_of(title, path) if key != ANY), None)
 
 
+def may_be_secret(title: str, path: Path, value: str) -> bool:
+    """Return whether an import must encrypt a text: it is hidden, or it is free text that is not clearly public."""
+    keys = [part for part in path if isinstance(part, str)]
+    is_free_text = bool(_FREE_TEXTS.intersection(keys[-1:]) or _FREE_MAPS.intersection(keys[-2:-1]))
+    if is_hidden(title, path, value):
+        return True
+    is_program = path[-2:] == ("command", 0) and " " not in value
+    return is_free_text and not is_clearly_public("name" if is_program else keys[-1], value)
+
+
 def looks_secret(path: Path, value: object) -> bool:
     """Return whether a plaintext value must be hidden, because of its path or because it looks like a secret."""
     keys = [part for part in path if isinstance(part, str)]
     last = keys[-1] if keys else ""
     if (
         is_machine_secret(path)
-        or (last in _SECRET_KEYS and not (last == "key" and _NAMES_A_KEY.intersection(keys[-2:])))
-        or _SENSITIVE_KEY.search(last)
+        or (last in _SECRET_KEYS and not (last == "key" and NAMES_A_KEY.intersection(keys[-2:])))
+        or is_sensitive_name(last)
         or _SECRET_SECTIONS & set(keys)
-        or keys[-2:] == _POD_ENV_VALUE
+        or _is_named_value(path)
     ):
         return True
     if isinstance(value, dict):
         return any(looks_secret((key,), item) for key, item in value.items())
     if isinstance(value, list):
         return any(looks_secret((), item) for item in value)
-    return isinstance(value, str) and _has_secret_format(value)
+    return isinstance(value, str) and may_have_secret(value)
 
 
-def manifest_looks_secret(text: str) -> bool:
-    """Return whether a Kubernetes manifest seems to contain a secret. Mere references to Secrets do not count."""
-    return _has_secret_format(_REFERENCE.sub("", text))
-
-
-def has_secret_kind(text: str) -> bool:
-    """Return whether a text may have a Kubernetes Secret, with or without data."""
-    return bool(_SECRET_KIND.search(text))
-
-
-def has_secret_object(text: str) -> bool:
-    """Return whether a text may have a Kubernetes Secret with data, whose keys and values can look like any others."""
-    return has_secret_kind(text) and bool(_SECRET_DATA.search(text))
+def _is_named_value(path: Path) -> bool:
+    """Return whether a path is that of a ``value`` in a list, such as a pod's variable, whose name is a sibling."""
+    if path[-1:] != ("value",) or not NAMES_A_KEY.isdisjoint(path[-3:]):
+        return False
+    return "env" in path[-3:] or any(isinstance(part, int) for part in path[-2:])
 
 
 def is_machine_secret(path: Path) -> bool:
@@ -395,15 +358,3 @@ def _redacted_below(path: Path, value: Any, secret_paths: Mapping[Path, bool]) -
     if isinstance(value, list):
         return [_redacted_below((*path, index), item, secret_paths) for index, item in enumerate(value)]
     return value
-
-
-def _has_secret_format(text: str) -> bool:
-    if has_secret_object(text) or any(pattern.search(text) for pattern in _SECRET_PATTERNS):
-        return True
-    return any(_is_encoded(match.group()) for match in _ENCODED.finditer(_DIGEST.sub("", text)))
-
-
-def _is_encoded(run: str) -> bool:
-    """Distinguish base64 from paths and names, which users need to see, by how often the character class changes."""
-    kinds = ["0" if c.isdigit() else "A" if c.isupper() else "a" for c in run if c.isalnum()]
-    return sum(left != right for left, right in pairwise(kinds)) > len(run) // 3

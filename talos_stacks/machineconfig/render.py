@@ -8,9 +8,9 @@ from pathlib import Path
 
 from talos_stacks.findings import Finding, Location, merge_by_node, secret_placeholder
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
-from talos_stacks.machineconfig.layers import layer_folders
+from talos_stacks.machineconfig.layers import MANIFESTS, has_import_name, layer_folders
 from talos_stacks.machineconfig.model import Patch, project_path
-from talos_stacks.machineconfig.placeholder import placeholder, read_placeholder
+from talos_stacks.machineconfig.placeholder import as_source, placeholder, read_placeholder
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.context import context
 from talos_stacks.machineconfig.templates.deprecated import Format1Facts, deprecation_warnings, record_use
@@ -73,7 +73,7 @@ def render_node(topology: Topology, node: Node, sources: Sources, cilium: Cilium
         layout_errors.extend(sources.findings_in(folder))
         for path, source in sources.files(folder):
             try:
-                file = TemplateFile(sources, path, source)
+                file = TemplateFile(sources, path, source, topology.name)
                 patches.append(file.patch(variables if sources.is_built_in(path) else own_variables))
             except TemplateRenderError as error:
                 sources.remember_error(path, error)
@@ -87,8 +87,9 @@ def render_node(topology: Topology, node: Node, sources: Sources, cilium: Cilium
 class TemplateFile:
     """One rendering of one file. Records the secrets that the file uses."""
 
-    def __init__(self, sources: Sources, path: Path, source: str) -> None:
+    def __init__(self, sources: Sources, path: Path, source: str, cluster: str = "") -> None:
         self._sources, self._path, self._source = sources, path, source
+        self._cluster = cluster
         self._secrets: set[str] = set()
 
     @property
@@ -112,15 +113,22 @@ class TemplateFile:
         is_built_in = self._sources.is_built_in(self._path)
         return Patch(self._source, text, frozenset(self._secrets), lines, deprecations, is_built_in)
 
-    def include(self, name: str, *, secrets: Sequence[object] = (), exact: bool = False) -> str:
-        """Return a file's text, with each of ``secrets`` in place of its marker, such as ``<secret password>``."""
+    def include(
+        self, name: str, *, secrets: Sequence[object] = (), exact: bool = False, as_values: bool = False
+    ) -> str:
+        """Return a file's text, with each of ``secrets`` in place of its marker, such as ``<secret password>``.
+
+        The import of release 0.11.0 stored the YAML source of a secret. Later ones store its value, and say so.
+        """
         text = self._sources.included(name, exact=bool(exact))
+        is_imported = has_import_name(self._cluster, self._source) or name.startswith(f"{MANIFESTS}/{self._cluster}-")
+        may_be_source = is_imported and not as_values
         for secret in dict.fromkeys(secrets):
             if not isinstance(secret, str) or not (found := read_placeholder(secret)):
                 raise TemplateRejectedError(
                     "has a value in secrets that is no secret", 'write secrets=[secret("name")]'
                 )
-            text = text.replace(secret_placeholder(found[0]), secret)
+            text = text.replace(secret_placeholder(found[0]), as_source(secret) if may_be_source else secret)
             if len(text) > MAX_OUTPUT_LENGTH:
                 raise output_too_large()
         return text

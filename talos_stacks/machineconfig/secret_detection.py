@@ -1,34 +1,22 @@
 """Detect plaintext secrets in a patch by their path, by the name that they are assigned to, or by their format.
 
-Only definite secrets are reported, because false positives teach users to ignore warnings.
+Only definite secrets are reported, because each one stops an update.
 """
 
-import re
 from collections.abc import Iterator
+from contextlib import suppress
 
-from talos_stacks.findings import URL_CREDENTIALS
 from talos_stacks.machineconfig.documents import PatchDocument, parse
-from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.redaction import CONFIG_FILE_SECRET, is_machine_secret, is_named_secret
+from talos_stacks.machineconfig.placeholder import has_placeholder, is_manifest_path, markers_in
+from talos_stacks.machineconfig.redaction import is_machine_secret, is_named_secret
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry
+from talos_stacks.utilities.secret_patterns import assigns_secret, has_secret_format, has_secret_line
 
-_PATTERNS = (
-    re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-|AGE-SECRET-KEY-1"),
-    re.compile(URL_CREDENTIALS),
-)
-"""A private key, and credentials in a URL."""
-_ASSIGNED = re.compile(
-    r"^\s*[\"']?[\w.-]*(?:(?<!by)pass(?:word|wd|phrase)?|token|secret|(?:auth|api|private|access|secret)[-_]?key)[\"']?"
-    r"[ \t]*[:=][ \t]*[\"']?(?!/|\$|file:|op://|ENC\[|(?:true|false|none|null)\b)[^\s\"'#]",
-    re.IGNORECASE | re.MULTILINE,
-)
-"""A line that assigns a value to a secret-like name, unless it is a file path, a reference or a boolean."""
 _VARIABLES = ("env", "variables")
 """The keys of environment variable maps."""
-_TEXTS = ("environment", "content")
+_TEXTS = ("environment", "content", "contents")
 """The keys of NAME=value lists and of file contents."""
-_MANIFESTS = ("contents", "manifest")
 _SECRET_DATA_KEYS = ("stringData", "data")
 
 
@@ -50,22 +38,28 @@ def _is_secret(entry: Entry) -> bool:
     keys = [part for part in entry.path if isinstance(part, str)]
     if len(keys) > 1 and keys[-2] in _VARIABLES and _is_assigned(f"{keys[-1]}={entry.text}"):
         return True
-    is_assignment = bool(keys) and keys[-1] in _TEXTS and (_is_assigned(entry.text) or _has_file_secret(entry.text))
-    return is_assignment or is_named_secret(entry.path) or any(pattern.search(entry.text) for pattern in _PATTERNS)
+    is_assignment = bool(keys) and keys[-1] in _TEXTS and (_is_assigned(entry.text) or has_secret_line(entry.text))
+    return is_assignment or is_named_secret(entry.path) or has_secret_format(entry.text)
 
 
 def _is_assigned(text: str) -> bool:
-    return not has_placeholder(text) and bool(_ASSIGNED.search(text))
-
-
-def _has_file_secret(text: str) -> bool:
-    """Return whether a config file has a secret in a line that is in effect."""
-    return any(CONFIG_FILE_SECRET.search(line) for line in text.splitlines() if not line.lstrip().startswith("#"))
+    return not has_placeholder(text) and assigns_secret(text)
 
 
 def is_manifest_entry(entry: Entry) -> bool:
     """Return whether an entry of a patch holds the text of an inline manifest."""
-    return bool(entry.path) and entry.path[-1] in _MANIFESTS
+    return is_manifest_path(entry.path)
+
+
+def leftover_markers(entry: Entry) -> list[str]:
+    """Return the markers in a value and its key. In a manifest, comments and descriptions may mention one."""
+    texts = [*map(str, entry.path[-1:]), entry.text]
+    if is_manifest_entry(entry) and markers_in(entry.text):
+        with suppress(ConfigError):  # the manifest check reports this
+            inner = (value for document in parse(entry.text) for value in document.entries)
+            values = (value for value in inner if "description" not in value.path)
+            texts = [text for value in values for text in (*map(str, value.path[-1:]), value.text)]
+    return list(dict.fromkeys(marker for text in texts for marker in markers_in(text)))
 
 
 def plaintext_secret_objects(entry: Entry) -> Iterator[str]:

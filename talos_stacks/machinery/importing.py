@@ -2,7 +2,6 @@
 
 import base64
 import binascii
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -23,6 +22,7 @@ from talos_stacks.machinery.secrets import (
     read_tree,
     secrets_document,
 )
+from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
 
 SECRETS_YAML_PATHS: Mapping[str, str] = {
     **{attribute: ".".join(path) for attribute, path in STRING_PATHS.items()},
@@ -34,7 +34,6 @@ SECRETS_YAML_PATHS: Mapping[str, str] = {
 }
 """The secrets.yaml path of each part of a bundle, keyed by names such as ``k8s.crt``."""
 _GENERATE_HINT = "generate the file with `talosctl gen secrets`"
-_TOKEN = re.compile(r"[a-z0-9]{6}\.[a-z0-9]{16}")
 _SECRET_LENGTH = 32
 """The decoded length of the cluster secret and of the encryption-at-rest key."""
 
@@ -165,7 +164,7 @@ def _check_shared_cas(authorities: Mapping[str, KeyPair], locations: Mapping[str
 
 
 def _check_tokens_and_keys(bundle: Bundle, locations: Mapping[str, str]) -> Iterator[Finding]:
-    if bundle.bootstrap_token and not _TOKEN.fullmatch(bundle.bootstrap_token):
+    if bundle.bootstrap_token and not BOOTSTRAP_TOKEN.fullmatch(bundle.bootstrap_token):
         message = "is not a valid bootstrap token: expected 6 characters, a dot and 16 characters, all a-z or 0-9"
         hint = "use the cluster's token, or create one with `kubeadm token generate`"
         yield secrets_finding(locations["bootstrap_token"], message, hint)

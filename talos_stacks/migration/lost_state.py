@@ -6,9 +6,7 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
-
-RECOVERED_SECRETS_KEY = "recoveredSecrets"
-"""The stack secret with the running cluster's secrets.yaml. While it is set, every update is an import."""
+from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY as RECOVERED_SECRETS_KEY
 
 
 def check_rebuildable(topology: Topology) -> Iterator[Finding]:

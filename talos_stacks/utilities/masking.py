@@ -17,6 +17,7 @@ from contextlib import contextmanager, suppress
 from typing import IO, Any, cast
 from urllib.parse import quote, quote_plus
 
+from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN, CREDENTIAL_WORD
 from talos_stacks.utilities.trees import walk
 
 MASK = "[secret]"
@@ -26,11 +27,11 @@ MIN_LENGTH = 8
 MIN_LENGTH_IN_NAME = 4
 """A shorter secret counts only as a whole map key or name, and not as a part of one."""
 
-_CREDENTIAL_NAME = re.compile(r"(?:key|key-data|secret|token|password)$", re.IGNORECASE)
+_CREDENTIAL_NAME = re.compile(rf"(?:{CREDENTIAL_WORD})$", re.IGNORECASE)
 _CREDENTIAL_PATTERNS = (
-    re.compile(r"(?:key|key-data|secret|token|password)[\"']?[ \t]*[:=][ \t]*[\"']?([^\s\"',]+)", re.IGNORECASE),
+    re.compile(rf"(?:{CREDENTIAL_WORD})[\"']?[ \t]*[:=][ \t]*[\"']?([^\s\"',]+)", re.IGNORECASE),
     re.compile(r"^[^\s!]+![^\s=]+=(\S+)$"),
-    re.compile(r"^[a-z0-9]{6}\.([a-z0-9]{16})$"),
+    re.compile(rf"^{BOOTSTRAP_TOKEN.pattern}$"),
 )
 """The credential in a line of YAML, JSON or variables, in a Proxmox VE API token, and in a bootstrap token."""
 _WORD = r"(?:[a-z]{1,14}(?:[A-Z][a-z]{2,13})*|[A-Z]{1,14}|k8s)"
@@ -193,7 +194,7 @@ def _parts(value: str) -> set[str]:
                 parts.add(line)
             if not line.startswith("#"):  # an age identity names its public key in a comment
                 rest = _KEY_NAME.sub("", line)
-                parts.update(match[1] for pattern in _CREDENTIAL_PATTERNS for match in pattern.finditer(rest))
+                parts.update(match.groups()[-1] for pattern in _CREDENTIAL_PATTERNS for match in pattern.finditer(rest))
     return {part for part in parts if len(part) >= MIN_LENGTH and part != _OWN_NAME}
 
 

@@ -3,8 +3,9 @@
 import base64
 import re
 
+from talos_stacks.utilities.secret_patterns import PRIVATE_KEY
+
 REDACTED = "[redacted]"
-_PRIVATE = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(-----END|$)", re.S)
 _BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
 _KEY_LINE = re.compile(r"^(\s*)(?:[A-Za-z0-9+/]{64}|[A-Za-z0-9+/]{2,63}={1,2})$")  # a line of a PEM body
 
@@ -16,7 +17,7 @@ def redact_keys(line: str) -> str:
 
 def redact_private_keys(text: str) -> str:
     """Remove the private keys that begin in a text."""
-    return _BASE64.sub(lambda match: REDACTED if _is_private(match[0]) else match[0], _PRIVATE.sub(REDACTED, text))
+    return _BASE64.sub(lambda match: REDACTED if _is_private(match[0]) else match[0], PRIVATE_KEY.sub(REDACTED, text))
 
 
 def _is_private(value: str) -> bool:

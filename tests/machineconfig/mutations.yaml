@@ -2311,6 +2311,13 @@
       kind: RegistryMirrorConfig
       name: ghcr.io
       endpoints: [{ url: "https://mirror.example.net" }]
+- rule: secret-marker
+  line: >-
+    patches/worker/70-x.yaml:1 (w1): machine.env.LOGIN has the marker <secret login> instead of a secret; add
+    secret("login") to secrets=[...] of the include(), or write {{ secret("login") }} in a .j2 file [secret-marker]
+  files:
+    worker/70-x.yaml: |
+      machine: { env: { LOGIN: <secret login> } }
 - rule: missing-secret
   line: >-
     patches/worker/70-x.yaml:1 (w1): the config has neither cluster.ca nor a KubeAPIServerCAConfig, so Kubernetes

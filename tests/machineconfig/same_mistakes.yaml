@@ -306,6 +306,8 @@ secret-in-clear:
   - fields: "machine: {registries: {config: {r.example.net: {auth: {username: a, password: hunter2}}}}}"
   - fields: "cluster: {extraManifests: ['https://example.net/a'], extraManifestHeaders: {Authorization: Bearer hunter2}}"
     documents: ["kind: KubeExternalManifestConfig, name: a, url: 'https://example.net/a', headers: {Authorization: Bearer hunter2}"]
+secret-marker:
+  - fields: "machine: {sysctls: {a.b: <secret a>}}"
 static-pod:
   - fields: "machine: {pods: [{metadata: {name: a}, spec: {containers: [{name: a}]}}]}"
 static-pod-twice:

@@ -10,7 +10,6 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos.manifests import declared, objects_of
-from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
 from talos_stacks.machineconfig.charts import with_header
@@ -233,11 +232,9 @@ def test_withheld_secret_is_still_checked_at_its_line(tmp_path: Path) -> None:
     assert "one.yaml.j2:5" in line and "missing metadata.name" in line
 
 
-def test_value_that_breaks_a_secret_is_not_shown(tmp_path: Path) -> None:
+def test_secret_without_flow_is_a_value_too(tmp_path: Path) -> None:
     plan = plan_with(tmp_path, {"manifests/own/one.yaml.j2": SECRET.replace(" | flow", "")}, {"folders": ["own"]})
-    with pytest.raises(FindingsError, match=r"one\.yaml\.j2.*set own to") as error:
-        written(plan, own="hunter2: a: b")
-    assert "hunter2" not in str(error.value)
+    assert "'hunter2: a: b'" in str(written(plan, own="hunter2: a: b"))
 
 
 @pytest.mark.parametrize("access", [{}, {"developers": "os:reader"}])

@@ -23,18 +23,13 @@ from talos_stacks.machineconfig.render import TemplateFile
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.machinery.yaml.load import load
+from tests.machineconfig.awkward_texts import AWKWARD_TEXTS
 from tests.machineconfig.stacks import check_patches, render_errors, rendered, stack, write
 
 P = placeholder("a")
 J = increment_quote_depth(f'"{P}"')
 JJ = increment_quote_depth(json.dumps(f'{{"k": {J}}}'))
-NASTY = [
-    "plain", "", " ", 'a"b', "it's", "a: b", "a #b", "# a", "- a", "? a", ": a", "x\ny", "x\n\n y\n", "\n",
-    "x\r\ny", "\t", " before", "after ", "{{ x }}", "{% x %}", "{#", "true", "null", "~", "0123", "1e3", "0x10",
-    "1_000", "2024-01-01", ".inf", "%", "@", "`", "|", "> x", ">-", "*a", "&b", "!!int 1", "[", "]", "{", "}",
-    ",", "---", "...", "<<", "$patch", "\\", "\\n", "\\u0041", "é☃😀", "\x00\x01\x1b\x7f", "\x85",
-    "\u2028\u2029", "\ufeffx", "\ue000", "x" * 5000, "<secret a>", P, J,
-]  # fmt: skip
+NASTY = [*AWKWARD_TEXTS, P, J]
 
 
 def templates(value: str) -> list[tuple[str, str]]:

@@ -23,10 +23,11 @@ from talos_stacks.machineconfig.paths import (
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
-from talos_stacks.machineconfig.redaction import has_secret_object, is_hidden
+from talos_stacks.machineconfig.redaction import is_hidden
 from talos_stacks.machineconfig.samples import SampledPaths
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
+from talos_stacks.utilities.secret_patterns import has_secret_object
 from talos_stacks.utilities.trees import map_strings, walk
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest

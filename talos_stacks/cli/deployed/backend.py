@@ -8,7 +8,7 @@ import os
 import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,11 +21,21 @@ from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.organization import qualify
 from talos_stacks.pulumi_cli.passphrase import (
+    PASSPHRASE,
     ask_for_passphrase,
     empty_passphrase,
+    has_passphrase,
     reject_new_empty_passphrase,
 )
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, Result, parse_json, run_pulumi
+from talos_stacks.pulumi_cli.stack import (
+    PulumiError,
+    PulumiStack,
+    Result,
+    is_cloud,
+    parse_json,
+    project_folder,
+    run_pulumi,
+)
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
 from talos_stacks.pulumi_cli.tools.settings import requires_pinned_pulumi
 from talos_stacks.pulumi_state import Resource
@@ -108,6 +118,41 @@ def history(stack: StackRef, count: int) -> list[dict[str, Any]]:
         return list(json.loads(output))
     except ValueError:
         raise CliError(f"`pulumi stack history` printed no JSON for stack {stack.name}") from None
+
+
+def require_secret_storage(stack: StackRef) -> None:
+    """Raise CliError unless a stack can be created and can store secrets. Call this before writing its files."""
+    if not stack.folder.is_dir():
+        raise CliError(f"nothing was written: {stack.folder} does not exist; create it with `talos-stacks new --empty`")
+    login = run_in_project(stack.folder, "whoami")
+    if login.returncode:
+        raise CliError("nothing was written; log in to the state backend first with `talos-stacks pulumi login`")
+    if login.stdout:
+        try:
+            _require_usable_key(stack)
+        except (CliError, PulumiError) as error:
+            raise CliError(f"nothing was written: {error}") from None
+
+
+def _require_usable_key(stack: StackRef) -> None:
+    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
+    if not (project_folder(stack.folder) / "Pulumi.yaml").is_file():
+        raise CliError(f"{stack.folder} is not a project; create one with `talos-stacks new --empty`")
+    if elsewhere := stack_errors.explain_other_organization(target):
+        raise CliError(elsewhere)
+    ask_for_passphrase(stack.name, stack.folder)
+    provider = target.setting("secretsprovider")
+    if not has_passphrase() and (provider == "passphrase" or not (provider or is_cloud(target.backend_url()))):
+        raise CliError(
+            f"stack {stack.name} needs a passphrase for its secrets; choose one, keep it safe, and set {PASSPHRASE} or"
+            f" {PASSPHRASE}_FILE"
+        )
+    reject_new_empty_passphrase(target, provider)
+    if problem := next(empty_passphrase(stack.name, stack.folder), None):
+        raise CliError(str(problem))
+    if target.setting("encryptionsalt"):
+        with suppress(MissingStackError):
+            secret_config(stack)  # fails with a wrong passphrase
 
 
 def create_stack(stack: StackRef) -> None:

@@ -5,13 +5,14 @@ import json
 import os
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import IO
 
 from talos_stacks.pulumi_cli.console.hints import address_hints
 from talos_stacks.pulumi_cli.console.text_encoding import as_utf8, is_utf8
 from talos_stacks.pulumi_cli.console.wrapping import wrap, write_message
 from talos_stacks.utilities.masking import mask_json, unmasked
+from talos_stacks.utilities.trees import map_strings
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
@@ -65,10 +66,17 @@ def print_question(text: str) -> None:
     sys.stderr.flush()
 
 
-def print_json(value: object, *, verbatim: bool = False) -> None:
-    """Print a value to stdout as indented JSON. ``verbatim`` is for one that holds data instead of messages."""
-    text = json.dumps(mask_json(value), indent=2, ensure_ascii=not is_utf8(getattr(sys.stdout, "encoding", None)))
-    print_unmasked(text if verbatim else address_hints(text))  # masking the text could break its syntax
+def print_json(value: object, *, verbatim: bool = False, data_keys: Container[str] = ()) -> None:
+    """Print a value to stdout as indented JSON.
+
+    ``verbatim`` is for one that holds data instead of messages, and ``data_keys`` for top-level keys that do.
+    """
+    shown = mask_json(value)  # masking the text could break its syntax
+    if isinstance(shown, dict) and not verbatim:
+        shown = {key: item if key in data_keys else map_strings(address_hints, item) for key, item in shown.items()}
+    elif not verbatim:
+        shown = map_strings(address_hints, shown)
+    print_unmasked(json.dumps(shown, indent=2, ensure_ascii=not is_utf8(getattr(sys.stdout, "encoding", None))))
 
 
 def print_unmasked(text: str) -> None:

@@ -12,6 +12,7 @@ from grpclib.const import Status
 
 from talos_stacks.machine_identity import MANUAL
 from talos_stacks.utilities.masking import mask
+from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN, PEM_BLOCK, replace_encoded
 
 Code = Status  # gRPC status codes
 
@@ -23,10 +24,7 @@ NO_ENDPOINT = "no Talos endpoint responds, so the node's state is unknown"
 NEEDS_REBOOT = "can't be applied in immediate mode"
 """The message with which Talos before 1.14 rejects a live apply of a config that needs a reboot."""
 
-_PEM = re.compile(r"-----BEGIN [^-]*-----.*?(?:-----END [^-]*-----|\Z)", re.DOTALL)
-_BOOTSTRAP_TOKEN = re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b")
 _YAML_SCALAR = re.compile(r"(!!\w+ )`[^`]*`")
-_ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
 _DIFF = re.compile(r"^--- a\n.*", re.DOTALL | re.MULTILINE)
 _MAX_MESSAGE = 600
 
@@ -143,19 +141,12 @@ class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a 
 def redact(text: str) -> str:
     """Remove secrets, certificates and config diffs from a node's message, and shorten it to one line."""
     text = _DIFF.sub("[redacted]", mask(text))
-    text = _PEM.sub("[redacted]", text)
-    text = _BOOTSTRAP_TOKEN.sub("[redacted]", text)
+    text = PEM_BLOCK.sub("[redacted]", text)
+    text = BOOTSTRAP_TOKEN.sub("[redacted]", text)
     text = _YAML_SCALAR.sub(r"\1[redacted]", text)
-    text = _ENCODED.sub(lambda match: "[redacted]" if _is_encoded(match.group()) else match.group(), text)
+    text = replace_encoded(text, "[redacted]")
     text = " ".join(text.split())
     return text if len(text) <= _MAX_MESSAGE else f"{text[:_MAX_MESSAGE]} ..."
-
-
-def _is_encoded(run: str) -> bool:
-    """Distinguish base64 from paths, names and hexadecimal image digests, which must stay readable."""
-    if re.fullmatch(r"[0-9a-f]+", run):
-        return False
-    return any(c.isdigit() for c in run) and any(c.isupper() for c in run) and any(c.islower() for c in run)
 
 
 def describe_os_error(error: OSError) -> str:

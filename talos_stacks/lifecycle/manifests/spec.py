@@ -121,17 +121,34 @@ bootstrap_failures = partial(check_inputs, kinds=BootstrapManifests.property_typ
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, str]:
     """Return the property paths that differ from the state, each with its kind of change."""
     before, after = ({key: side[key] for key in _COMPARED if key in side} for side in (state, inputs))
-    diffs = changes(before, after) | changed_entries(state, inputs, "manifests")
+    diffs = changes(before, after) | changed_entries(_comparable(state, inputs), inputs, "manifests")
     if released_control_planes(state, inputs):
         diffs[HELD] = CHANGED if inputs.get(HELD) else REMOVED
     return diffs
+
+
+def _comparable(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the state with each unchanged manifest in the form that the inputs have, as its text or as its digest."""
+    before, after = state.get("manifests") or {}, inputs.get("manifests")
+    entries = after.items() if isinstance(after, dict) else ()
+    same = {name: text for name, text in entries if name in before and _is_same(name, before[name], text)}
+    return {**state, "manifests": {**before, **same}}
+
+
+def _is_same(name: str, old: str, new: str) -> bool:
+    """One release can hide a text that another one has stored."""
+    if old == new:
+        return True
+    from talos_stacks.clients.talos.manifests import digest  # slow to import
+
+    return digest((name, str(old))) == new or digest((name, str(new))) == old
 
 
 def is_synced(name: str, manifests: Manifests, state: Mapping[str, Any]) -> bool:
     """Return whether the last sync that finished had a manifest as it is now."""
     before = state.get("manifests") or {}
     if name in manifests.texts:
-        return before.get(name) == manifests.texts[name]
+        return name in before and _is_same(name, before[name], manifests.texts[name])
     # It is one of Talos's own, or one whose name is a secret.
     hidden = {key: text for key, text in manifests.texts.items() if key.startswith(HIDDEN)}
     is_same_talos = (state.get("talos"), state.get("settings")) == (manifests.talos, manifests.settings)

@@ -8,9 +8,14 @@ from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
-from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets, plaintext_secret_objects
+from talos_stacks.machineconfig.secret_detection import (
+    find_plaintext_secrets,
+    leftover_markers,
+    plaintext_secret_objects,
+)
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, document_paths_of
 from talos_stacks.releases.talos_features import uses_documents
@@ -64,11 +69,24 @@ def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
             path = format_config_path(part.document.qualified_name, entry.path)
             subjects = list(plaintext_secret_objects(entry)) or [path]
             message = f"{join_names(subjects)} {'contains' if len(subjects) == 1 else 'contain'} a plaintext secret"
-            hint = (
-                'this file is under version control, so use {{ secret("...") }} in a file ending in .j2'
-                " (inside a manifest, add | flow)"
-            )
+            hint = 'this file is under version control, so use {{ secret("...") }} in a file ending in .j2'
             yield replace(node_patches.finding(part, entry, message, hint), value="")
+
+
+def check_secret_markers(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a marker such as `<secret password>` that no secret has replaced, which would become the password."""
+    charts = f"{MANIFESTS}/{node_patches.topology.name}/"  # their own check compares them with the stack file
+    for part in node_patches.parts:
+        if "<secret " not in part.patch.text or part.patch.source.startswith(charts):
+            continue
+        for entry in part.document.entries:
+            path = format_config_path(part.document.qualified_name, entry.path)
+            for marker in leftover_markers(entry):
+                name = marker.removeprefix("<secret ").removesuffix(">")
+                call = f'secret("{name}")'
+                hint = f"add {call} to secrets=[...] of the include(), or write {{{{ {call} }}}} in a .j2 file"
+                finding = node_patches.finding(part, entry, f"{path} has the marker {marker} instead of a secret", hint)
+                yield replace(finding, value=marker)
 
 
 @lru_cache(maxsize=8192)

@@ -1,15 +1,15 @@
 """Convert the flags, environment variables, volumes and resources of a control plane component."""
 
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.migration.kubeadm.configuration import SECTIONS, Argument, Variable, Volume
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder, holds_secret
 from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings
 from talos_stacks.releases.talos_features import accepts_argument_lists
+from talos_stacks.utilities.secret_patterns import is_clearly_public
 
 FlagHandlers = Mapping[str, Callable[[tuple[Argument, ...]], object]]
 """Handlers for the flags that cannot simply be copied, by flag name."""
@@ -25,8 +25,6 @@ _COMMA_SEPARATED = frozenset(
 MISSING_HOST_PATH = "is a host path that does not exist on Talos"
 _SYSTEM_CAS = ("/usr/share/ca-certificates", "/etc/pki/tls", "/etc/pki/ca-trust")
 """The folders of the operating system's CAs, which Kubespray mounts."""
-_PASSWORD = re.compile(r"://[^/@]*:[^/@]+@")
-_SECRET = re.compile(r"(?i)passw|secret|token|credential|_key$")
 _MOUNT_HINT = "add and mount the file in your own patch (machine.files, under /var), then waive this"
 _FLAG_FILE_HINT = (
     "add the file, its mount and this flag in your own patch"
@@ -102,10 +100,8 @@ class ComponentConverter:
             hint = "remove it, or waive this to drop the variable"
             message = "is an environment variable, which cannot be set for etcd on Talos"
             self.out.reject(variable.location, variable.name, message, hint, name)
-        elif _PASSWORD.search(variable.value) or _SECRET.search(variable.name):
-            hint = 'set it with {{ secret("...") | flow }} in your own patch, then waive this'
-            message = "appears to contain a secret, which must not be written to a file"
-            self.out.reject(variable.location, variable.name, message, hint, name)
+        elif not is_clearly_public(variable.name, variable.value):
+            self.out.reject_secret(variable.location, variable.name, name)
         else:
             self.out.patch(CONTROL_PLANES, ("cluster", section, "env", variable.name), variable.value)
             self.out.carry(variable.location, variable.name, f"cluster.{section}.env")
@@ -115,6 +111,9 @@ def convert_argument(section: str, arguments: tuple[Argument, ...], out: Convers
     """Copy a flag to ``extraArgs``. A repeated flag becomes a list or a comma-separated value."""
     first, values = arguments[0], [argument.value for argument in arguments]
     value: str | list[str] = ",".join(values)
+    if holds_secret(first.name, values):
+        out.reject_secret(first.location, f"--{first.name}", f"{section}.{first.name}")
+        return
     if len(values) > 1 and first.name not in _COMMA_SEPARATED:
         value = values
         if not accepts_argument_lists(release_of(out.stack["versions"]["talos"])):

@@ -6,6 +6,8 @@ from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Location, did_you_mean, show
 from talos_stacks.migration.yaml_writer import Commented
+from talos_stacks.utilities.secret_patterns import assigns_secret, has_credential, has_secret_format
+from talos_stacks.utilities.trees import walk
 
 OVERLAP = "controlplane/70-{}-overlap"
 """The patch to remove after the last kubeadm control plane is gone."""
@@ -16,6 +18,8 @@ ENCRYPTION = "controlplane/72-{}-encryption"
 POD_DEFAULTS = "all/70-{}-pod-defaults"
 """The patch that turns off the defaults of Talos that existing pods may not tolerate."""
 NODES = "all/71-{}-kubeadm"
+_SECRET_SETTINGS = frozenset(("keyData", "staticPodURLHeader"))
+"""The key of a scheduler's extender, and the HTTP headers with which a kubelet downloads static pods."""
 _WAIVE_FLAG = Location(file="--waive")
 
 
@@ -81,8 +85,17 @@ class ConversionBuilder:
         else:
             self.unsupported.append(finding)
 
+    def reject_secret(self, location: Location, subject: str, name: str) -> None:
+        """Record a setting that may hold a secret. A conversion has no stack in which it could encrypt one."""
+        message = "appears to contain a secret, which must not be written to a file"
+        hint = 'set it with {{ secret("...") | flow }} in your own patch, then waive this'
+        self.reject(location, subject, message, hint, name)
+
     def patch(self, file: str, path: tuple[str, ...], value: object, *notes: str) -> None:
         """Set a machine config value in a patch, with ``notes`` as a comment above it."""
+        if holds_secret(path[-1], value):
+            self.reject_secret(Location(path=path), path[-1], ".".join(path[1:]))
+            return
         parent = self.patches.setdefault(file, {})
         for key in path[:-1]:
             inner = parent.setdefault(key, {})
@@ -97,6 +110,17 @@ class ConversionBuilder:
             if name not in used:
                 hint = f"remove it{did_you_mean(name, waivable)}"
                 self.reject(_WAIVE_FLAG, NOTHING, f"{show(name)} matches no finding", hint)
+
+
+def holds_secret(name: str, value: object) -> bool:
+    """Return whether a flag or a setting of a Kubernetes component has a secret at any depth."""
+    for path, text in walk({name: value}):
+        if isinstance(text, str) and text:
+            key = next(key for key in reversed(path) if isinstance(key, str))
+            is_named = assigns_secret(f"{key}={text}") or not _SECRET_SETTINGS.isdisjoint(path)
+            if is_named or has_credential(text) or has_secret_format(text):
+                return True
+    return False
 
 
 def _format_value(value: object) -> str:

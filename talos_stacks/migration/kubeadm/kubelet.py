@@ -10,7 +10,7 @@ from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.components import MISSING_HOST_PATH
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration, flag_name, flag_value
 from talos_stacks.migration.kubeadm.control_plane import convert_cloud_provider
-from talos_stacks.migration.kubeadm.conversion_report import NODES, POD_DEFAULTS, ConversionBuilder
+from talos_stacks.migration.kubeadm.conversion_report import NODES, POD_DEFAULTS, ConversionBuilder, holds_secret
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_subnet
@@ -120,6 +120,8 @@ def _convert_extra_args(existing: SourceCluster, out: ConversionBuilder) -> None
                 out.change(location, value, "is derived by Talos or taken from the Node")
             elif value.startswith("/"):
                 out.reject(location, value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{name}")
+            elif holds_secret(name, value):
+                out.reject_secret(location, f"--{name}", f"kubelet.{name}")
             else:
                 out.patch(NODES, ("machine", "kubelet", "extraArgs", name), value)
                 out.carry(location, value, f"machine.kubelet.extraArgs.{name}")

@@ -12,7 +12,7 @@ from talos_stacks.migration.yaml_writer import Expression, literal
 
 _CALL = (
     rf'include\("{MANIFESTS}/[a-z0-9-]+\.(?:yaml|txt)"'
-    r'(?:, secrets=\[(?:secret\("\w+"\)(?:, )?)+\])?(?:, exact=true)?\)'
+    r'(?:, secrets=\[(?:secret\("\w+"\)(?:, )?)+\])?(?:, as_values=true)?(?:, exact=true)?\)'
 )
 INCLUSION = rf'{_CALL}|\({_CALL} ~ "(?:\\n)+"\)'
 """A regular expression for the expressions that ``IncludedFiles.add`` returns."""
@@ -50,7 +50,7 @@ class IncludedFiles:
         arguments = [literal(source)]
         if secrets:
             calls = (f"secret({literal(secret)})" for secret in dict.fromkeys(secrets))
-            arguments.append(f"secrets=[{', '.join(calls)}]")
+            arguments.append(f"secrets=[{', '.join(calls)}], as_values=true")
         # Without `exact`, the config stays the same if Git or an editor changes the line endings of the file.
         if "\r" in text:
             return Expression(f"include({', '.join(arguments)}, exact=true)")

@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import kind_of
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.redaction import is_hidden
+from talos_stacks.machineconfig.redaction import may_be_secret
 from talos_stacks.migration.talos.included_files import is_long_text, is_manifest
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.settings import PatchSetting
@@ -85,7 +85,7 @@ class NodeTemplate:
         return self._from_variables(values) or self._from_new_key(setting, path, values)
 
     def _is_secret(self, title: str, path: Path, value: str | int) -> bool:
-        return self._known.is_at(path, value) or is_hidden(title, path, value) or has_placeholder(str(value))
+        return self._known.is_at(path, value) or may_be_secret(title, path, str(value)) or has_placeholder(str(value))
 
     def _variables(self) -> dict[str, list[Any]]:
         """Return the value of each variable on each node."""

@@ -18,7 +18,6 @@ from talos_stacks.migration.talos.levels import with_ignored_settings
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NodeData
 from talos_stacks.migration.talos.scopes import Scope
-from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.sharing import STEPS, Needs, Sharing
 from talos_stacks.migration.talos.topics import split_by_topic
 from talos_stacks.migration.talos.units import Key, Share, units_of
@@ -43,11 +42,6 @@ class PatchFiles:
     """The written files, by their path in the project."""
     _sections: dict[str, Section] = field(default_factory=dict, init=False)
     """The content of each file before any were joined."""
-
-    @property
-    def settings(self) -> list[PatchSetting]:
-        """What the written files contain."""
-        return [placed.setting for section in self._sections.values() for placed in section.settings]
 
     @property
     def exclusions(self) -> dict[str, tuple[str, ...]]:

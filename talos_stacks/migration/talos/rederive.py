@@ -133,7 +133,7 @@ class Rederivation:
         """Yield each text that the files include, with the expression that includes it."""
         sources = Sources(project / "patches")
         for name, template in self.files.items():
-            file = TemplateFile(sources, project / name, name)
+            file = TemplateFile(sources, project / name, name, self.old.topology.name)
             for match in _OWN_EXPRESSION.finditer(template):
                 if match["inclusion"]:
                     quoted, _ = render(match[0], name, file.functions)

@@ -32,7 +32,7 @@ from talos_stacks.migration.talos.secrets import secrets_of
 from talos_stacks.migration.talos.stack import check_machines, stack_of
 from talos_stacks.migration.talos.validation import exposed_secrets, settle
 from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waiver_for_difference, waivers_for
-from talos_stacks.migration.talos.warnings import copied_files, copied_manifests, excluded_nodes, import_warnings
+from talos_stacks.migration.talos.warnings import excluded_nodes, import_warnings
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology import Topology, load
@@ -61,7 +61,11 @@ class ImportedCluster:
 
 
 def import_cluster(
-    machines: Sequence[Machine], stack: str, patches: Path, known_secrets: Mapping[str, str] | None = None
+    machines: Sequence[Machine],
+    stack: str,
+    patches: Path,
+    known_secrets: Mapping[str, str] | None = None,
+    plaintext: Collection[str] = (),
 ) -> ImportedCluster:
     """Generate a stack that reproduces the nodes' configs. Raises FindingsError with all errors at once.
 
@@ -70,6 +74,7 @@ def import_cluster(
         stack: The name of the new stack.
         patches: The project's patch directory.
         known_secrets: The values that come from encrypted files, by name. See ``ImportedCluster.exposed``.
+        plaintext: The names of the possible secrets that are not to be encrypted.
     """
     # A repeated import must give the same files, so it starts without the patches of the earlier one. A patch that
     # it does not write again stays in the project, so the import starts over with that patch.
@@ -77,7 +82,7 @@ def import_cluster(
     while True:
         with TemporaryDirectory(prefix="talos-stacks-") as folder:
             Sources(patches).copy_to(Path(folder, "patches"))
-            attempt = _Import(machines, Path(folder), known_secrets or {}, stack)
+            attempt = _Import(machines, Path(folder), known_secrets or {}, stack, plaintext)
             removed = attempt.remove_earlier_patches(staying)
             imported = attempt.run()
         if removed <= imported.files.keys():
@@ -89,7 +94,12 @@ class _Import:
     """One import, which works in a temporary copy of the project's patches."""
 
     def __init__(
-        self, machines: Sequence[Machine], project: Path, known_secrets: Mapping[str, str], stack: str
+        self,
+        machines: Sequence[Machine],
+        project: Path,
+        known_secrets: Mapping[str, str],
+        stack: str,
+        plaintext: Collection[str],
     ) -> None:
         check_machines(machines)
         machines = with_own_patches(machines)
@@ -99,7 +109,7 @@ class _Import:
         private = {name: value for value, name in machine_secrets(self._bundle) if not name.endswith(".crt>")}
         self._known = KnownSecrets({**known_secrets, **private})
         self._cluster = stack_of(machines, self._bundle, self._known)
-        self._secrets = SecretCollector(self._known, self._cluster["name"])
+        self._secrets = SecretCollector(self._known, self._cluster["name"], plaintext)
         self._patches = PatchFiles(machines, project, self._bundle, self._secrets)
 
     def remove_earlier_patches(self, staying: Collection[str]) -> set[str]:
@@ -131,8 +141,6 @@ class _Import:
             plan = self._make_plan()
         self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
         warnings += import_warnings(plan, self._machines)
-        warnings += copied_files(self._patches.settings, self._secrets.values.values())
-        warnings += copied_manifests(self._secrets.files.texts)
         warnings += excluded_nodes(self._patches.exclusions)
         sources = [patch for machine in self._machines for patch in machine.patches]
         stack_text = stack_file(cluster, list(dict.fromkeys(sources)), self._secrets)

@@ -1,17 +1,13 @@
 """Warn about what an imported stack keeps although a new one would do it better."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address
 
 from talos_stacks.findings import NOTHING, Finding, Location, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
 from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.releases.versions import ImageRef
-from talos_stacks.utilities.trees import walk
-
-_FILE_KEYS = ("path", "mountPath")
 
 
 def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding]:
@@ -98,23 +94,6 @@ def _other_gateways(machines: Sequence[Machine], gateway: IPv4Address | IPv6Addr
         message = f"is not the gateway of {join_names(names)}"
         hint = "a VM keeps its own, but before you replace it, put its node into a zone with that gateway"
         yield Finding.at(("network", "gateway"), NOTHING, message, hint)
-
-
-def copied_files(settings: Iterable[PatchSetting], secrets: Collection[str]) -> Iterator[Finding]:
-    """Name the files in the patches whose contents stay readable. No rule recognizes a password in every format."""
-    entries = (entry for setting in settings for _, entry in walk(setting.value) if isinstance(entry, dict))
-    files = (entry for entry in entries if entry.get("content") and entry["content"] not in secrets)
-    paths = sorted({str(file[key]) for file in files for key in _FILE_KEYS if file.get(key, "") not in ("", *secrets)})
-    if paths:
-        message = f"the patches have the contents of {', '.join(paths)} in plaintext"
-        yield Finding(Location(), message, 'read them before you commit, and move any password to {{ secret("NAME") }}')
-
-
-def copied_manifests(files: Iterable[str]) -> Iterator[Finding]:
-    """Name the manifests that became files. No rule recognizes a password in every kind of object."""
-    if manifests := [file for file in files if file.endswith(".yaml")]:
-        message = f"the inline manifests are in {', '.join(manifests)}, in plaintext apart from their secrets"
-        yield Finding(Location(), message, "read them before you commit (docs/reference/import.md#inline-manifests)")
 
 
 def excluded_nodes(exclusions: Mapping[str, Sequence[str]]) -> Iterator[Finding]:

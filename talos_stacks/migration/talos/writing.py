@@ -1,29 +1,31 @@
 """Render the stack file and patches of an imported cluster. Possible secrets are replaced by references."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from talos_stacks.findings import Path, secret_placeholder
+from talos_stacks.machineconfig.embedded_yaml import has_only_yaml_characters
 from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.placeholder import has_only_yaml_characters
-from talos_stacks.machineconfig.redaction import is_hidden, manifest_looks_secret
+from talos_stacks.machineconfig.redaction import may_be_secret
 from talos_stacks.machinery.structure import Scalar, Struct
 from talos_stacks.machinery.yaml.commented import Annotated, Inline, annotate
 from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration import yaml_writer
-from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos.derive_patches import type_at
 from talos_stacks.migration.talos.included_files import IncludedFiles, is_long_text, is_manifest
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
-from talos_stacks.migration.talos.manifest_secrets import find_secret_spans, without_certificates
+from talos_stacks.migration.talos.manifest_secrets import find_secret_spans, with_references
 from talos_stacks.migration.talos.placed_comments import comments_for
 from talos_stacks.migration.talos.settings import patch_of
 from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch
 from talos_stacks.migration.talos.stack_comments import comments_on_list, notes_on_key
 from talos_stacks.migration.talos.topics import Placed
 from talos_stacks.migration.yaml_writer import Expression, SecretReference, block
+from talos_stacks.topology.secret_names import CLUSTER_CREDENTIALS, PROGRAM_CREDENTIALS
+from talos_stacks.topology.stackfile import PARTS
+from talos_stacks.utilities.secret_patterns import manifest_may_have_secret, without_certificates
 
 _TOP_LEVEL_KEYS = ("machine", "cluster")
 _PUBLIC_KEYS = frozenset(("acceptedCAs", "publicKey"))
@@ -31,16 +33,20 @@ _PUBLIC_KEYS = frozenset(("acceptedCAs", "publicKey"))
 _LABEL_KEYS = ("path", "mountPath", "name")
 """The keys beside a text after which its file is named."""
 _TYPE_KEYS = (("apiVersion",), ("kind",))
-_RESERVED_NAMES = (MACHINE_SECRETS_KEY, "cluster", "foundation")
-"""The config keys that the program reads for another purpose."""
+_OWN_KEYS = PROGRAM_CREDENTIALS.union(CLUSTER_CREDENTIALS, PARTS)
+"""The config keys that the product reads for another purpose."""
 _TEMPLATE_START = re.compile(r"\{(?=[{%#])")
 
 
 class SecretCollector:
     """Collects the values that must not be written to a file, and names each one."""
 
-    def __init__(self, known: KnownSecrets | None = None, cluster: str = "") -> None:
-        """``cluster`` starts the names of the files that hold manifests and other long texts."""
+    def __init__(self, known: KnownSecrets | None = None, cluster: str = "", plaintext: Collection[str] = ()) -> None:
+        """``cluster`` starts the names of the files that hold manifests and other long texts.
+
+        ``plaintext`` has the names of the possible secrets that the user has declared public.
+        """
+        self._plaintext = plaintext
         self.values: dict[str, str] = {}
         self.known = known or KnownSecrets({})
         self.files = IncludedFiles(cluster)
@@ -60,7 +66,7 @@ class SecretCollector:
             return value
         text = str(value).lower() if isinstance(value, bool) else str(value)
         is_text = isinstance(value, str) and value not in ("true", "false") and not _PUBLIC_KEYS.intersection(path)
-        if not (self.known.is_at(path, value) or (is_text and is_hidden(title, path, value))):
+        if not (self.known.is_at(path, value) or (is_text and self._may_be_secret(title, path, text))):
             return value
         reference = self._hide(title, path, text)
         if isinstance(value, str):
@@ -70,12 +76,18 @@ class SecretCollector:
 
     def public_comments(self, lines: Iterable[str]) -> list[str]:
         """Return the lines of a comment that have no secret. A setting that is commented out can have one."""
-        return [line for line in lines if line and not self.known.names_in(line) and not manifest_looks_secret(line)]
+        return [line for line in lines if line and not self.known.names_in(line) and not manifest_may_have_secret(line)]
 
     def public(self, comments: Comments) -> Comments:
         """Return the comments of an entry without the lines that may have a secret."""
         above, beside, below = map(self.public_comments, (comments.above, [comments.beside], comments.below))
         return Comments(tuple(above), "".join(beside), tuple(below))
+
+    def _may_be_secret(self, title: str, path: Path, text: str) -> bool:
+        return may_be_secret(title, path, text) and not self._is_declared_public(title, path, text)
+
+    def _is_declared_public(self, title: str, path: Path, text: str) -> bool:
+        return _name_from(self._description(title, path)) in self._plaintext and not self.known.names_in(text)
 
     def _as_file(self, title: str, path: Path, section: Mapping[str, Any], key: str) -> Expression | None:
         """Move the value of a key to a file if it is a manifest or a long public text, and return its expression."""
@@ -90,7 +102,7 @@ class SecretCollector:
                 inclusion = None
             elif has_manifest:
                 inclusion = self._manifest_file(name, text)
-            elif self.known.names_in(text) or is_hidden(title, (*path, key), without_certificates(text)):
+            elif self.known.names_in(text) or self._may_be_secret(title, (*path, key), without_certificates(text)):
                 inclusion = None
             else:
                 inclusion = self.files.add(name, ".txt", text)
@@ -101,14 +113,10 @@ class SecretCollector:
         spans = find_secret_spans(text, self.known)
         if spans is None:
             return None
-        pieces: list[str] = []
-        secrets: list[str] = []
-        position = 0
-        for span in spans:
-            secrets.append(self._hide(MAIN, span.words, text[span.start : span.end]).name)
-            pieces += [text[position : span.start], secret_placeholder(secrets[-1])]
-            position = span.end
-        return self.files.add(name, ".yaml", "".join(pieces) + text[position:], secrets)
+        spans = [span for span in spans if not self._is_declared_public(MAIN, span.words, span.value)]
+        secrets = [self._hide(MAIN, span.words, span.value).name for span in spans]
+        marked = with_references(text, spans, [*map(secret_placeholder, secrets)])
+        return self.files.add(name, ".yaml", marked, secrets)
 
     def _key(self, title: str, path: Path, key: str) -> str | SecretReference:
         """Hide a key of a free-form map. A field of Talos's own may equal a secret by chance, but reveals nothing."""
@@ -121,18 +129,25 @@ class SecretCollector:
             return SecretReference(self._register(name.lower() if name.isupper() else name, value))
         if name and (stored := next((key for key, own in self.values.items() if own == value), None)):
             return SecretReference(stored)  # one encrypted value stays one secret
+        return SecretReference(self._register(self._description(title, path), value))
+
+    def _description(self, title: str, path: Path) -> str:
         parts = [*([] if title == MAIN else title.split("/", 1)), *(key for key in path if key not in _TOP_LEVEL_KEYS)]
-        description = " ".join(str(part) for part in parts if not self.known.names_in(part))
-        return SecretReference(self._register(description, value))
+        return " ".join(str(part) for part in parts if not self.known.names_in(part))
 
     def _register(self, description: str, value: str) -> str:
-        first, *words = re.findall(r"[A-Za-z0-9]+", description) or ["secret"]
-        name = first[:1].lower() + first[1:] + "".join(word[:1].upper() + word[1:] for word in words)
-        name = name if name[0].isalpha() and name not in _RESERVED_NAMES else f"secret{name.capitalize()}"
+        name = _name_from(description)
         names = (name, *(f"{name}{number}" for number in range(2, len(self.values) + 3)))
         free: str = next(candidate for candidate in names if self.values.get(candidate, value) == value)
         self.values[free] = value
         return free
+
+
+def _name_from(description: str) -> str:
+    first, *words = re.findall(r"[A-Za-z0-9]+", description) or ["secret"]
+    name = first + "".join(word[:1].upper() + word[1:] for word in words)
+    own = name[:1].lower() + name[1:]
+    return own if own[0].isalpha() and own not in _OWN_KEYS else f"secret{name[:1].upper()}{name[1:]}"
 
 
 class PatchWriter:

@@ -3,6 +3,8 @@
 Messages are written as if the project had one real stack. Whatever prints one passes it through ``address_hints``.
 If Pulumi prints it, ``plain_hints`` does that. It recognizes a command by its backticks, so code that prints one
 without them calls ``address_command``.
+
+A user's text is never a hint. A message has it in double quotes, in the line of a config change, or after ``DATA``.
 """
 
 import os
@@ -26,6 +28,9 @@ CLIENTS = (
 )
 """Other programs that reach a state, a cluster or a platform, with the user's own credentials."""
 
+DATA = "\ufdd1"
+"""Marks the rest of a line as data, until it is wrapped. Unicode reserves this code point for internal use."""
+
 _OWN = "|".join(STACK_COMMANDS)
 _PULUMI = "apply|config|destroy|plan|preview|recover|refresh|stack (?!init|ls|rm|select)[a-z]+|state|up"
 _WITHOUT_STACK = re.compile(
@@ -40,6 +45,18 @@ _REACHES_CLUSTER = re.compile(
 """What precedes a command: a backtick and any variables, which a lab passes on. Ours may also end or fill a line."""
 _NEXT_COMMAND = re.compile(rf"(?:;|&&|\|) (?={_OWN_COMMAND}|(?:{'|'.join(CLIENTS)}) )")
 """What precedes a further command in the same backticks."""
+_COMMAND_OR_DATA = re.compile(
+    rf"""
+    `(?:\w+=[^\s`]*[ ])*(?:talos-stacks|{"|".join(CLIENTS)})[ ][^`\n]*`
+    | (?P<data>
+        "(?:[^"\\\n]|\\.)*" | &\#34;.*?&\#34; | {DATA}.*
+        | ^(?:[ |`]|-[ ]|\x1b\[\d+m)*[-+~][ ][A-Za-z]\w*[.:/]\S.*
+    )
+    """,
+    re.MULTILINE | re.VERBOSE,
+)
+"""Quotes in a command belong to that command. A config change can be in a list or a table of Markdown."""
+_LEFT_OUT = "\ufdd2"
 
 
 @dataclass
@@ -63,11 +80,21 @@ def hints_for(stack: str) -> Iterator[None]:
 
 def address_hints(text: str) -> str:
     """Add the stack, its organization and the way into the lab to the commands in a message, unless they have them."""
+    data: list[str] = []
+
+    def leave_out(match: re.Match[str]) -> str:
+        data.extend(filter(None, [match["data"]]))
+        return _LEFT_OUT if match["data"] else match[0]
+
+    if _LEFT_OUT in text:
+        return text
+    text = _COMMAND_OR_DATA.sub(leave_out, text)
     if _selection.stack:
         text = _WITHOUT_STACK.sub(lambda match: f"`{match['command']} --stack {_selection.stack}", text)
     if prefix := os.environ.get(LAB_PREFIX):
         text = _enter_lab(prefix, text)
-    return qualify_hints(text)
+    pieces = qualify_hints(text).split(_LEFT_OUT)
+    return "".join(piece + own for piece, own in zip(pieces, [*data, ""], strict=True))
 
 
 def address_command(command: str) -> str:

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator
 from typing import IO
 
-from talos_stacks.pulumi_cli.console.hints import CLIENTS, address_hints
+from talos_stacks.pulumi_cli.console.hints import CLIENTS, DATA, address_hints
 from talos_stacks.utilities.masking import mask
 
 _OWN_PROGRAM = r"(?:^ *|(?<=:) |  +)(?:(?:\w+=\S* )*(?:\S*/)?talos-stacks [a-z]|export \w+=)"
@@ -37,7 +37,7 @@ def wrap(text: str, stream: IO[str] | None = None, *, hanging: int = 2) -> str:
     stream = stream or sys.stdout
     text = address_hints(mask(text))  # while each command and each secret is still on one line
     if not stream.isatty():
-        return text
+        return text.replace(DATA, "")
     columns, _ = terminal_size(stream)
     return "\n".join(part for line in text.split("\n") for part in _wrap_line(line, columns, hanging))
 
@@ -53,8 +53,8 @@ def write_message(text: str, stream: IO[str], *, hanging: int = 2) -> None:
 
 
 def _wrap_line(line: str, columns: int, hanging: int) -> Iterator[str]:
-    if _KEEP_WHOLE in line:
-        yield line.replace(_KEEP_WHOLE, "")
+    if _KEEP_WHOLE in line or DATA in line:
+        yield line.replace(_KEEP_WHOLE, "").replace(DATA, "")
         return
     indent = " " * (len(line) - len(line.lstrip(" ")) + hanging)
     current = ""

@@ -9,6 +9,8 @@ import pytest
 import yaml
 from talos_stacks.components.resources.manifests import _manifest_inputs, visible_manifests
 
+from talos_stacks.clients.talos.manifests import digest
+from talos_stacks.lifecycle.manifests.spec import changed
 from talos_stacks.machineconfig import make_plan
 from tests.documents import document
 from tests.examples import lab_cluster
@@ -97,3 +99,15 @@ async def test_manifest_that_differs_from_the_plan_is_hidden(form: Form) -> None
 async def test_number_of_a_hidden_name_does_not_depend_on_the_name(form: Form, names: list[str]) -> None:
     manifests = _manifest_inputs({}, [form(dict.fromkeys(names, CONFIG_MAP))])
     assert list(manifests) == ["(secret 1)", "(secret 2)"]
+
+
+async def test_text_that_is_not_clearly_public_is_encrypted_in_the_state(form: Form) -> None:
+    text = CONFIG_MAP.replace("a: b", "anything: swordfish")
+    value = _manifest_inputs({"own": text}, [form({"own": text})])["own"]
+    assert isinstance(value, pulumi.Output) and await value.is_secret() and await value.future() == text
+
+
+def test_manifest_that_an_earlier_release_stored_as_text_is_no_change() -> None:
+    state = {"manifests": {"own": CONFIG_MAP}}
+    assert changed(state, {"manifests": {"own": digest(("own", CONFIG_MAP))}}) == {}
+    assert changed(state, {"manifests": {"own": digest(("own", SECRET))}}) == {'manifests["own"]': "changed"}

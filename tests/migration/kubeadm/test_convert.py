@@ -81,6 +81,18 @@ OVERLAP = "patches/controlplane/70-corp-overlap.yaml.j2"
             ' it with {{ secret("...") | flow }} in your own patch, then waive this [apiServer.extraEnvs.HTTPS_PROXY]',
         ),
         (
+            {"apiServer__extraEnvs": [{"name": "ANYTHING", "value": "hunter2"}]},
+            "apiServer.extraEnvs[0]: ANYTHING appears to contain a secret, which must not be written to a file; set"
+            ' it with {{ secret("...") | flow }} in your own patch, then waive this [apiServer.extraEnvs.ANYTHING]',
+        ),
+        (
+            {"apiServer__extraArgs": arguments(service_account_jwks_uri="https://me:hunter2@example.net")},
+            "apiServer.extraArgs.service-account-jwks-uri: --service-account-jwks-uri appears to contain a secret,"
+            " which must not be"
+            ' written to a file; set it with {{ secret("...") | flow }} in your own patch, then waive this'
+            " [apiServer.service-account-jwks-uri]",
+        ),
+        (
             {"controllerManager__extraArgs": arguments(cloud_provider="openstack")},
             "controllerManager.extraArgs.cloud-provider: openstack is an in-tree cloud provider, which Kubernetes no"
             " longer supports; migrate to the external cloud provider first",

@@ -14,6 +14,8 @@ from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.manifest_secrets import find_secret_spans
+from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.simulator.lab.secret_formats import formatted_secrets
 from tests.documents import document
 from tests.migration.talos.clusters import ExampleCluster, OlderCluster, configurations
@@ -212,3 +214,19 @@ def test_import_accounts_for_the_patches_of_the_project_that_it_writes_to(projec
     project.use(ExampleCluster())
     assert project.run_import() == 0
     assert any(b"$patch: delete" in text and b"env" in text for text in read_files(project.folder).values())
+
+
+@pytest.mark.parametrize("passphrase", [None, ""])
+def test_import_without_a_passphrase_writes_nothing(project, monkeypatch, capsys, passphrase):
+    monkeypatch.setattr(backend, "run_in_project", lambda *_: CompletedProcess((), 0, "me"))
+    monkeypatch.setattr(backend, "pulumi_executable", Path)
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: "file:///state")
+    monkeypatch.setattr(backend.stack_errors, "explain_other_organization", lambda _: "")
+    for name in (PASSPHRASE, f"{PASSPHRASE}_FILE"):
+        monkeypatch.delenv(name, raising=False)
+    if passphrase is not None:
+        monkeypatch.setenv(PASSPHRASE, passphrase)
+    project.use(ExampleCluster())
+    before = read_files(project.folder)
+    assert project.run_import() == 1 and read_files(project.folder) == before
+    assert "choose" in capsys.readouterr().err

@@ -321,15 +321,16 @@ def test_password_in_a_config_file_is_recognized(line: str) -> None:
     assert looks_secret(("configFiles", 0, "content"), f"MINSUPPLIES 1\n{line}\n")
 
 
-def test_config_file_becomes_a_secret_or_is_named(tmp_path: Path) -> None:
+def test_config_file_becomes_a_secret_unless_it_is_clearly_public(tmp_path: Path) -> None:
     files = [
         {"mountPath": "/a/upsmon.conf", "content": "MONITOR ups 1 me hush secondary"},
         {"mountPath": "/a/other.conf", "content": "unknown format"},
+        {"mountPath": "/a/plain.conf", "content": "retries = 3"},
     ]
     service = DOCUMENT.format("ExtensionServiceConfig") + yaml.safe_dump({"name": "own", "configFiles": files})
     result = import_example(ExampleCluster(all=(service,)), tmp_path).result
     assert "hush" not in str(result.files)
-    assert "the patches have the contents of /a/other.conf in plaintext" in [one.message for one in result.warnings]
+    assert "unknown format" not in str(result.files) and "retries = 3" in str(result.files)
 
 
 def test_kubernetes_digest_lasts_until_the_version_changes(tmp_path: Path) -> None:

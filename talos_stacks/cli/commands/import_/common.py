@@ -15,9 +15,9 @@ from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.difference import NodeDifference
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import StoreStack, add_output_option, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import Finding, format_path, plural
@@ -64,6 +64,13 @@ def add_import_options(parser: argparse.ArgumentParser, *, with_machines: bool =
             metavar="VERSION",
             help="the version that the nodes run, if their configs have no installer or an outdated one",
         )
+    parser.add_argument(
+        "--plaintext",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="write this secret, variable or encrypted value in plaintext; the last two accept *; repeatable",
+    )
     parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
     parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
     add_output_option(parser)
@@ -85,16 +92,14 @@ def import_machines(
     # The patches of the project that gets the stack apply to it too.
     project = options.out if options.out is not None and is_project(options.out) else resolve_project(options)
     with secrets.masked_errors():
-        imported = import_cluster(machines, options.name, project / "patches", secrets.values)
+        imported = import_cluster(machines, options.name, project / "patches", secrets.values, options.plaintext)
         differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]
     secrets.reject_exposed(imported.exposed)
     with secrets.masked_errors():
         warnings = check_before_writing(options.name, imported, project, secrets)
     imported = replace(imported, warnings=(*imported.warnings, *warnings, *unused))
     if options.out is not None:
-        # Without its secrets, the stack file would create a new cluster, so the backend must be available.
-        if backend.run_in_project(options.out, "whoami").returncode:
-            raise CliError("nothing was written; log in to the state backend first with `talos-stacks pulumi login`")
+        backend.require_secret_storage(StackRef(options.name, options.out / f"Pulumi.{options.name}.yaml"))
         had_stack_file = options.name in stack_names(options.out)
         write_stack_files(options.name, imported.files, options.out, force=options.force)
         _store_secrets(read(options.name, options.out), imported)
@@ -102,7 +107,7 @@ def import_machines(
             with secrets.masked_errors():
                 check_kept_stack_file(options.name, options.out)
     if options.output == "json":
-        print_json(_to_json(options.name, imported, differences, secrets))
+        print_json(_to_json(options.name, imported, differences, secrets), data_keys=("files",))
     else:
         for line in _format_report(imported, differences):
             print_result(secrets.mask(line))

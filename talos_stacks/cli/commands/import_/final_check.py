@@ -78,5 +78,6 @@ def _advice_on_size(secrets: Mapping[str, str], source: SourceSecrets) -> list[s
             " a file, in which only what looks like a secret is encrypted"
         ]
     return [
-        f"remove {name} or other secrets from the machine configs with the tool that manages them, and import again"
+        f"if {name} is no secret, pass --plaintext {name}; otherwise remove {name} or other secrets from the machine"
+        " configs with the tool that manages them, and import again"
     ]

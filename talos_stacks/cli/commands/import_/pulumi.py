@@ -5,7 +5,6 @@ from typing import Any
 
 from talos_stacks.cli.commands.import_ import pulumi_resources, talos_provider, tofu
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options
-from talos_stacks.cli.commands.import_.rendered import add_plaintext_option
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
@@ -35,7 +34,6 @@ def add(parsers: Parsers) -> None:
         parsers, "pulumi", run, summary="import from the state of a Pulumi program", about=_ABOUT, epilog=_EPILOG
     )
     tofu.add_state_options(parser)
-    add_plaintext_option(parser)
     add_import_options(parser)
 
 

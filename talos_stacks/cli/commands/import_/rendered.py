@@ -1,6 +1,5 @@
 """Import from tools that render machine configs. The tool itself is run, so its rules need no reimplementation."""
 
-import argparse
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -20,17 +19,6 @@ from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.talos import Machine, NodeSpec, SourcePatch, images_in, machines_per_file, node_name
-
-
-def add_plaintext_option(parser: argparse.ArgumentParser) -> None:
-    """Add the option that declares a protected value public."""
-    parser.add_argument(
-        "--plaintext",
-        action="append",
-        default=[],
-        metavar="NAME",
-        help="write this variable or encrypted value in plaintext; accepts * as a wildcard; repeatable",
-    )
 
 
 def run_renderer(

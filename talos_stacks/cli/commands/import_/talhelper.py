@@ -11,7 +11,6 @@ from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_opti
 from talos_stacks.cli.commands.import_.encrypted import SourceFile, documents_in, read_source
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.rendered import (
-    add_plaintext_option,
     images_near,
     machines_of_hosts,
     nodes_in,
@@ -68,7 +67,6 @@ def add(parsers: Parsers) -> None:
     )
     parser.add_argument("file", type=Path, metavar="FILE", help="the path of talconfig.yaml")
     add_import_options(parser)
-    add_plaintext_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:

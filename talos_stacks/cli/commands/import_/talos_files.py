@@ -16,13 +16,14 @@ from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 from talos_stacks.migration.talos.images import image_with_id
+from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
 
 FileKind = Literal["config", "patch", "schematic", "credentials", ""]
 _NAME = re.compile(r"\.(ya?ml|json|patch|j2|tm?pl|tftpl)\b|^talosconfig")
 _SECTION = re.compile(r"""(?:^|\A\{\s*)"?(?:machine|cluster)"?:|\bpath"?: *["']?/(?:machine|cluster)\b""", re.MULTILINE)
 _KIND = re.compile(r"""\bkind"?: *["']?(\w+)""")
 _FULL_CONFIG = re.compile(r"^machine:.*^\s+token:", re.MULTILINE | re.DOTALL)
-_REAL_TOKEN = re.compile(r"""\btoken"?: *["']?[a-z0-9]{6}\.[a-z0-9]{16}\b""")
+_REAL_TOKEN = re.compile(rf"""\btoken"?: *["']?{BOOTSTRAP_TOKEN.pattern}""")
 _NOT_USED = {
     "config": ("is the config of no node", "pass its nodes with --control-plane or --worker, if it has any"),
     "patch": ("has settings that no node's config has", "if the nodes have them, use `import cluster`"),

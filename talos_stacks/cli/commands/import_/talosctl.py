@@ -7,7 +7,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
 from talos_stacks.cli.commands.import_.encrypted import SourceFile, is_encrypted, read_source
-from talos_stacks.cli.commands.import_.rendered import add_plaintext_option, images_near, schematics_near
+from talos_stacks.cli.commands.import_.rendered import images_near, schematics_near
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.commands.import_.talos_files import (
     FileKind,
@@ -54,7 +54,6 @@ def add(parsers: Parsers) -> None:
         " (default: those below the configs' directory, and in patches/ next to it)",
     )
     add_import_options(parser)
-    add_plaintext_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:

@@ -10,7 +10,6 @@ from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_opti
 from talos_stacks.cli.commands.import_.encrypted import SourceFile, documents_in, read_source
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.rendered import (
-    add_plaintext_option,
     images_near,
     machines_of_hosts,
     run_renderer,
@@ -51,7 +50,6 @@ def add(parsers: Parsers) -> None:
     parser = add_command(parsers, "topf", run, summary="import from a topf.yaml", about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("folder", type=Path, metavar="DIR", help="the directory with topf.yaml")
     add_import_options(parser)
-    add_plaintext_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:

@@ -92,7 +92,7 @@ def run(options: argparse.Namespace) -> int:
     if options.out is not None:
         write_stack_files(options.name, conversion.files, options.out, force=options.force)
     if options.output == "json":
-        print_json(_to_json(options.name, conversion))
+        print_json(_to_json(options.name, conversion), data_keys=("files",))
     else:
         for line in format_report(conversion):
             print_result(line)

@@ -20,17 +20,16 @@ from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_hidden, is_machine_secret
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
-from talos_stacks.pulumi_cli.console.hints import address_command
-from talos_stacks.pulumi_cli.console.wrapping import keep_whole
+from talos_stacks.pulumi_cli.console.hints import DATA, address_command
+from talos_stacks.utilities.secret_patterns import PRIVATE_KEY
 
 _GUIDE = "docs/how-to/raise-contract.md"
 _HIDDEN = "***"
-_PRIVATE_KEY = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?-----END [A-Z0-9 ]*-----", re.DOTALL)
 
 
 def report_text(plan: RaisePlan) -> str:
     """Return the report, without the secrets that patches have in plaintext."""
-    text = with_all_markers(_PRIVATE_KEY.sub(_HIDDEN, "\n".join(_lines(plan))))
+    text = with_all_markers(PRIVATE_KEY.sub(_HIDDEN, "\n".join(_lines(plan))))
     for secret in sorted(_plaintext_secrets(plan.old), key=len, reverse=True):
         if "\n" not in secret.strip():
             text = text.replace(secret.strip(), _HIDDEN)
@@ -97,7 +96,7 @@ def _edit_lines(edit: Edit) -> Iterator[str]:
 def _task_lines(tasks: Iterable[ManualEdit]) -> Iterator[str]:
     for task in tasks:
         yield f"{task.location}: {task.message}"
-        yield from (keep_whole(f"  {line}") for line in task.replacement.splitlines())
+        yield from (f"{DATA}  {line}" for line in task.replacement.splitlines())
 
 
 def _name_of(difference: Difference) -> str:

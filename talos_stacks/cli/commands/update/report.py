@@ -9,10 +9,11 @@ from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.managed_files import MERGE_FOLDER
 from talos_stacks.cli.commands.update.plan import UpdatePlan
 from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.findings import URL_CREDENTIALS, plural
+from talos_stacks.findings import plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
-from talos_stacks.pulumi_cli.console.wrapping import keep_whole
+from talos_stacks.pulumi_cli.console.hints import DATA
+from talos_stacks.utilities.secret_patterns import URL_CREDENTIALS
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml", ".github/")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""
@@ -55,7 +56,7 @@ def diff_lines(before: bytes, after: bytes, *, context: int) -> Iterator[str]:
     diff = difflib.unified_diff(old, new, lineterm="", n=context)
     for line in list(diff)[2:]:
         text = re.sub(URL_CREDENTIALS, lambda login: f"{login[0].partition('://')[0]}://***@", line)
-        yield keep_whole(f"  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}")
+        yield f"{DATA}  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
 
 
 def _impact_lines(impact: UpdateImpact) -> Iterator[str]:

@@ -1,6 +1,5 @@
 """Generate the manifests and Helm values that fix preflight findings."""
 
-import re
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Any
@@ -12,9 +11,9 @@ from talos_stacks.migration.kubeadm.preflight.cilium import ENVOY, agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE
 from talos_stacks.migration.yaml_writer import Commented, block, comment
+from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
 
 TOKEN_FILE = "bootstrap-token.yaml"  # noqa: S105 - a file name
-_TOKEN = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
 _LIFETIME = timedelta(days=30)
 _PROBE = "health-probe"
 _HEALTH = ["/healthz", "/healthz/*", "/livez", "/livez/*", "/readyz", "/readyz/*"]
@@ -28,7 +27,7 @@ _AGENT_CAPABILITIES = (
 
 def read_token(text: str) -> tuple[str, str] | None:
     """Split a bootstrap token into its ID and secret. Return None if it is malformed."""
-    match = _TOKEN.fullmatch(text.strip())
+    match = BOOTSTRAP_TOKEN.fullmatch(text.strip())
     return (match[1], match[2]) if match else None
 
 

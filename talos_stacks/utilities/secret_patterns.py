@@ -1,0 +1,248 @@
+"""What a secret looks like: its formats, the names that it is given, and the values that cannot be one.
+
+There are three degrees, and each includes the one before it:
+
+- ``has_secret_format``, ``has_secret_line`` and ``assigns_secret`` are certain, so `check` can reject what they find.
+- ``may_have_secret`` and ``is_sensitive_name`` also accept a suspicion. Output hides what they find.
+- Whatever ``is_clearly_public`` does not accept is unknown. An import and the Pulumi state encrypt it.
+"""
+
+import re
+from itertools import pairwise
+
+BOOTSTRAP_TOKEN = re.compile(r"\b([a-z0-9]{6})\.([a-z0-9]{16})\b")
+"""A Kubernetes bootstrap token or a trustd token. The groups are its ID and its secret."""
+PEM_BLOCK = re.compile(r"-----BEGIN [^-]*-----.*?(?:-----END [^-]*-----|\Z)", re.DOTALL)
+PRIVATE_KEY = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END(?: [A-Z0-9 ]*-----)?|\Z)", re.DOTALL)
+"""A PEM block with a private key, even if the text ends before the block does."""
+URL_CREDENTIALS = r"https?://[^/@\s]+@|://[^/@\s:]+:[^/@\s]+@"
+"""A regular expression for credentials in a URL."""
+SWITCHES = frozenset(("true", "false", "1", "0", "yes", "no", "on", "off", "enabled", "disabled", ""))
+"""Lowercase texts that only turn something on or off. No credential is one of them, whatever its source was."""
+
+_AGE_IDENTITY = "AGE-SECRET-KEY-"
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
+_DIGEST = re.compile(r"\b[0-9a-f]{32,}\b")
+_ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
+
+_SECRET_WORD = r"(?<!by)pass(?:word|wd|phrase)?(?![a-z])|token|secret|(?:auth|api|private|access|secret)[-_.]?key"  # noqa: S105
+"""The end of a name that is certain to be a secret's."""
+_SENSITIVE_WORD = (
+    rf"{_SECRET_WORD}|passwords|credential|preshared|_pwd(?![a-z])|(?<!public)(?-i:_KEY)(?![a-z_])"
+    r"|(?:encryption|signing|license|master)[-_.]?key(?![a-z])"
+)
+"""A part of a name that may be a secret's."""
+CREDENTIAL_WORD = rf"{_SECRET_WORD}|key|key-data"
+"""The end of a name in a text that is secret as a whole. There, any key is a credential."""
+
+_SENSITIVE_NAME = re.compile(_SENSITIVE_WORD, re.IGNORECASE)
+_SECRET_NAME = re.compile(rf"(?:{_SECRET_WORD})$", re.IGNORECASE)
+_SECRET_FORMAT = re.compile(rf"{PRIVATE_KEY.pattern}|{_AGE_IDENTITY}1|{URL_CREDENTIALS}", re.DOTALL)
+_SECRET_ASSIGNMENT = re.compile(
+    rf"^\s*[\"']?[\w.-]*(?:{_SECRET_WORD})[\"']?[ \t]*[:=][ \t]*[\"']?"
+    r"(?!/|\$|file:|op://|ENC\[|(?:true|false|none|null)\b)[^\s\"'#]",
+    re.IGNORECASE | re.MULTILINE,
+)
+_SECRET_LINE = re.compile(
+    r"""
+    ^[\s\#]*MONITOR[ \t]+\S+[ \t]+\d+[ \t]+\S+[ \t]+(?!\$)\S+[ \t]+\w
+    | ^[\s\#]*CERTIDENT[ \t]+\S
+    | (?:^[\s\#]*|[;{][ \t]*|\b(?:login|neighbor)[ \t]+\S+[ \t]+)
+      (?:password|passwd|secret|requirepass|auth_pass|r[ow]community6?)[ \t]+(?:"[^"\n]+"|[^\s"=:$/]\S*[ \t]*(?:$|;))
+    | ^[\s\#]*(?:psk|PresharedKey|PrivateKey)[ \t]*=[ \t]*[^\s$]
+    | ^[\s\#]*\d+[ \t]+(?:MD5|SHA\d+|AES\d+)[ \t]+\S
+    | \b(?:Bearer|Basic)[ ]+[\w.+/=~-]{16,}
+    | \$(?:1|2[aby]|5|6|y|apr1|argon2id?)\$[\w./$=,+]{12,}
+    | --(?:[a-z]+-)?(?:password|token|auth-?key)[ ]+[^\s$-]
+    """,
+    re.IGNORECASE | re.MULTILINE | re.VERBOSE,
+)
+"""A secret in a format that does not assign it with ``=`` or ``:`` to a telling name.
+
+These are NUT's upsmon.conf, a keyword with its value (.netrc, BIRD, FRR, keepalived, Redis, SNMP), Wi-Fi and WireGuard
+keys, NTP keys, HTTP credentials, password hashes and command-line flags."""
+_CREDENTIAL_IN_VALUE = re.compile(
+    rf"{_AGE_IDENTITY}|{URL_CREDENTIALS}|[?&][\w.-]*(?:{CREDENTIAL_WORD}|signature|sig)=", re.IGNORECASE
+)
+_SUSPICIONS = (
+    _SECRET_LINE,
+    _CREDENTIAL_IN_VALUE,
+    BOOTSTRAP_TOKEN,
+    re.compile(r"-----BEGIN |://[^/@\s]+@"),
+    re.compile(rf"(?:{_SENSITIVE_WORD})[\w.-]*[\"']?(?:\s*=|(?:,?\s+[\"']?value[\"']?)?\s*:)\s*\S", re.IGNORECASE),
+)
+"""The last one is a value that is assigned to a sensitive name, also as the ``value`` of a ``name`` before it."""
+_REFERENCE = re.compile(
+    rf"(?:{_SENSITIVE_WORD})[\w.-]*?"
+    r"(?:(?:ref|name|namespace)[\"']?\s*:|[\"']?\s*:[ \t]*(?:$|[{\[]|[\"']?(?:true|false)\b))",
+    re.IGNORECASE | re.MULTILINE,
+)
+"""A key in a Kubernetes manifest that is not itself a secret: a Secret reference, a nested section or a boolean."""
+_REFERRING_FLAG = re.compile(r"--[\w-]+-(?:name|namespace|file|path|dir)=[\w./$()-]+(?!\S)")
+"""A flag such as --secret-name=ca or --token-file=/run/token, which only says where a secret is."""
+_SECRET_KIND = re.compile(r"""\bkind["']?\s*:\s*(?:[&!]\S*\s+)*["']?Secret(?:List)?\b""")
+_SECRET_DATA = re.compile(r"""\b(?:data|stringData)["']?\s*:""")
+
+_NAME_WORDS = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
+_REFERRING_NAMES = frozenset(("dir", "file", "name", "namespace", "path", "ref"))
+"""The last words of names whose values only say where a secret is."""
+_UNCLEAR_NAMES = frozenset(("auth", "code", "key", "pin", "psk", "pw", "pwd", "salt", "seed"))
+"""The last words of names under which even a short value may be a secret."""
+_SETTING_NAMES = """action addr address algorithm annotation arch backend branch burst bytes chart checksum cidr claim
+    class cluster component controller count database device directory dispatch domain driver effect email encoding
+    engine env environment feature filter format fstype gate group host hostname image instance interface interval ipam
+    issuer kind label lang level limit locale max method metric min mode model operator period platform policy port
+    prefix profile protocol provider proxy range region release replacement repo repository resource revision role
+    runtime schedule scheme scope second selector service size source state strategy subnet suffix tag target threshold
+    tier timeout timezone tunnel type tz user username verb version zone"""
+_SETTING_WORDS = """agent all allow always any apply auto bash block check cluster console controller crd create debug
+    default deny development disable drop enable error exec fatal global high host http https info install ipv4 ipv6
+    json kube-system kubernetes linux local localhost manager medium native never none null production proxy serve
+    server sleep staging start status stderr stdout strict text trace tunnel version vxlan warn warning worker yaml"""
+_PUBLIC_NAMES = _REFERRING_NAMES.union(_SETTING_NAMES.split())
+"""The last words of names that are known to be settings."""
+_PUBLIC_WORDS = SWITCHES.union(_SETTING_WORDS.split())
+_EXPANSION = r"\$\(\w+\)|\$\{[A-Z_][A-Z0-9_]*\}"
+_VARIABLE = rf"{_EXPANSION}|\$[A-Z_]+|\{{\{{[\s\w.$|-]*\}}\}}"
+_LOCATION = re.compile(rf"{_VARIABLE}|(?:/[a-z0-9_.-]+){{2,}}\.(?:conf|crt|json|key|pem|ya?ml)")
+"""A variable or a file, which says where a value is, even under the name of a secret."""
+_FLAG = re.compile(r"--([\w.-]+)=(.*)")
+_HOST = r"[a-z0-9-]+(?:\.[a-z0-9-]+)*"
+_PUBLIC_FORM = re.compile(
+    rf"""
+    [A-Za-z0-9]{{1,3}} | [\[\]{{}}()*/.|&;%\\-]{{1,2}} | {_VARIABLE}
+    | -?\d{{1,4}}(?:\.\d{{1,4}})? | (?:\d{{1,5}}(?:\.\d+)?(?:[nmu]?s|[mhd%]|[kKMGT]i?B?))+  # a number, with a unit
+    | v?\d{{1,3}}(?:\.\d{{1,3}}){{1,3}}(?:[:/]\d{{1,5}})? | :\d{{1,5}}  # a version, an address
+    | (?=.*::|(?:\w+:){{5}})\[?[0-9a-f]{{0,4}}(?::[0-9a-f]{{0,4}}){{2,7}}\]?(?:[:/]\d{{1,5}})?
+    | \*?\.{_HOST} | {_HOST}(?::\d{{2,5}}|\.(?:com|net|org|io|dev|local|internal|lan|svc|example))  # a host
+    | (?:unix://)?(?:/(?:\d{{0,2}}[a-z_.-]{{1,32}}\d{{0,2}}|v\d[\d.]*))+/?  # a path
+    | (?!.*hook)[a-z+]+://(?:{_HOST}|\[[0-9a-f:]+\])(?::\d+)?(?:/(?:[a-z_.-]{{1,24}}|v\d[\d.]*))*/?  # a URL
+    | --[a-z][a-z0-9.-]* | -(?!p[a-z]{{4}})[A-Za-z][a-z-]*  # a flag, but not -pPASSWORD
+    """,
+    re.VERBOSE,
+)
+_WORD_OF_SETTING = re.compile(r"[\w./:@=+*-]+")
+_ASSIGNMENT = re.compile(r"""(?:export |- )?["']?(?P<name>[\w./-]+)["']?(?: *= *|: +|:$)(?!=*$(?<==))(?P<value>.*)""")
+_SECTION = re.compile(r"""\[[\w ."'/:\[\]-]+\]|---""")
+_SEPARATORS = re.compile(rf"""[\s,"']+|{_EXPANSION}""")
+
+
+def has_secret_format(text: str) -> bool:
+    """Return whether a text has a private key, an age identity, or a URL with credentials."""
+    return bool(_SECRET_FORMAT.search(text))
+
+
+def has_secret_line(text: str) -> bool:
+    """Return whether a config file has a secret in the syntax of a known program, in a line that is in effect."""
+    return any(_SECRET_LINE.search(line) for line in text.splitlines() if not line.lstrip().startswith("#"))
+
+
+def assigns_secret(text: str) -> bool:
+    """Return whether a line assigns a value to a secret's name, unless it is a path, a reference or a boolean."""
+    return bool(_SECRET_ASSIGNMENT.search(text))
+
+
+def is_secret_key(name: str) -> bool:
+    """Return whether a name ends like that of a secret, such as ``clientSecret`` or ``TS_AUTHKEY``."""
+    return bool(_SECRET_NAME.search(name))
+
+
+def has_credential(value: str) -> bool:
+    """Return whether a value has an age identity, or a URL with a login or with a credential in its query."""
+    return bool(_CREDENTIAL_IN_VALUE.search(value))
+
+
+def is_sensitive_name(name: str) -> bool:
+    """Return whether any part of a name suggests a secret."""
+    return bool(_SENSITIVE_NAME.search(name))
+
+
+def may_have_secret(text: str) -> bool:
+    """Return whether anything in a text suggests a secret."""
+    if has_secret_object(text) or any(pattern.search(text) for pattern in _SUSPICIONS):
+        return True
+    return any(_is_encoded(match[0]) for match in _ENCODED.finditer(_DIGEST.sub("", text)))
+
+
+def manifest_may_have_secret(text: str) -> bool:
+    """Return whether anything in a Kubernetes manifest suggests a secret. References to Secrets do not count."""
+    return may_have_secret(_REFERENCE.sub("", text))
+
+
+def value_may_be_secret(name: str, value: str) -> bool:
+    """Return whether a value in a Kubernetes object, or its name, suggests a secret."""
+    text = _REFERRING_FLAG.sub("", without_certificates(value))
+    # Without the quote, a password that starts with a bracket would count as a nested section.
+    return bool(text.strip()) and (manifest_may_have_secret(text) or manifest_may_have_secret(f'{name}: "{text}'))
+
+
+def has_secret_kind(text: str) -> bool:
+    """Return whether a text may have a Kubernetes Secret, with or without data."""
+    return bool(_SECRET_KIND.search(text))
+
+
+def has_secret_object(text: str) -> bool:
+    """Return whether a text may have a Kubernetes Secret with data, whose keys and values can look like any others."""
+    return has_secret_kind(text) and bool(_SECRET_DATA.search(text))
+
+
+def without_certificates(text: str) -> str:
+    """Return a text without its certificates, which are public although they are encoded like keys."""
+    return _CERTIFICATE.sub("", text)
+
+
+def replace_encoded(text: str, replacement: str) -> str:
+    """Replace what seems to be base64. Paths, names and hexadecimal digests stay."""
+    return _ENCODED.sub(lambda match: replacement if _is_encoded(_DIGEST.sub("", match[0])) else match[0], text)
+
+
+def is_referring_name(name: str) -> bool:
+    """Return whether a name, such as ``secretName`` or ``TOKEN_FILE``, is for the location of a secret."""
+    return _ends_with(name, _REFERRING_NAMES)
+
+
+def is_clearly_public(name: str, value: str) -> bool:
+    """Return whether free text, such as a variable, an argument or a config file, evidently has no secret.
+
+    It has none if each word has a form that secrets do not have, or belongs to a name that is known to be a setting.
+    """
+    text = without_certificates(value).strip()
+    if text.lower() in SWITCHES or _LOCATION.fullmatch(text):
+        return True
+    if (is_sensitive_name(name) or _ends_with(name, _UNCLEAR_NAMES)) and not is_referring_name(name):
+        return False
+    if flag := _FLAG.fullmatch(text):
+        return is_clearly_public(flag[1], flag[2])
+    if manifest_may_have_secret(_REFERRING_FLAG.sub("", text)):
+        return False
+    if "\n" in text:
+        lines = map(str.strip, text.splitlines())
+        return all(line.startswith("#") or _SECTION.fullmatch(line) or _has_public_words("", line) for line in lines)
+    return _has_public_words(name, text)
+
+
+def _has_public_words(name: str, line: str) -> bool:
+    is_setting = _ends_with(name, _PUBLIC_NAMES)
+    if not is_setting and (assignment := _ASSIGNMENT.fullmatch(line)):
+        return is_clearly_public(assignment["name"], assignment["value"].strip("\"',[] "))
+    return all(
+        word.lower() in _PUBLIC_WORDS or _PUBLIC_FORM.fullmatch(word) or (is_setting and _is_word_of_setting(word))
+        for word in _SEPARATORS.split(line)
+    )
+
+
+def _is_word_of_setting(word: str) -> bool:
+    """A URL has a form of its own, because a token can be a part of its path. So can a login be before an @."""
+    return bool(_WORD_OF_SETTING.fullmatch(word)) and not re.search(r"://|:.*@(?!sha256:)", word)
+
+
+def _ends_with(name: str, words: frozenset[str]) -> bool:
+    """Return whether the last word of a name is one of these, or the plural of one."""
+    last = "".join(_NAME_WORDS.findall(name)[-1:]).lower()
+    return not words.isdisjoint((last, last.removesuffix("s"), last.removesuffix("es")))
+
+
+def _is_encoded(run: str) -> bool:
+    """Distinguish base64 from paths and names, which users need to see, by how often the character class changes."""
+    kinds = ["0" if c.isdigit() else "A" if c.isupper() else "a" for c in run if c.isalnum()]
+    return sum(left != right for left, right in pairwise(kinds)) > len(run) // 3
