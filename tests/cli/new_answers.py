@@ -27,6 +27,23 @@ GATEWAY = "203.0.113.20"
 OUTSIDE = {"platform.gateway.address": GATEWAY, "firewall.talosApi": "198.51.100.7"}
 """The further answers of an OpenStack user outside the cloud."""
 
+_NO_FIREWALL = {"firewall.talosApi": ""}
+VARIANTS = {
+    "bare-metal": ("bare-metal", {"controlplanes": "10.20.0.111", "workers": "none"}),
+    "proxmox": ("proxmox", {"controlplanes": "10.20.0.11"}),
+    "openstack-outside": ("openstack", OUTSIDE),
+    "openstack-routed": ("openstack", {}),
+    "openstack-inside": (
+        "openstack",
+        {"platform.externalNetwork": "", "platform.network.id": ID, "platform.network.subnet": ID},
+    ),
+    **{
+        f"scaleway-{mode}": ("scaleway", {"platform.talosApi.open": mode} | ({} if mode != "false" else _NO_FIREWALL))
+        for mode in ("during-up", "true", "false")
+    },
+}
+"""The platform and the answers of each kind of stack that `new` writes. An empty answer is not given."""
+
 _LAN = {
     "controlplanes": "192.168.1.121 192.168.1.122 192.168.1.123",
     "workers": "192.168.1.131",
@@ -61,5 +78,5 @@ def arguments(platform: str, **overrides: str) -> list[str]:
     return [
         "--platform",
         platform,
-        *(word for key, value in answers.items() for word in ("--set", f"{key}={value}")),
+        *(word for key, value in answers.items() if value for word in ("--set", f"{key}={value}")),
     ]

@@ -11,6 +11,7 @@ from tests.documents import document
 from tests.examples import lab_stack_file
 from tests.migration.kubeadm.clusters import configuration
 from tests.migration.kubeadm.fake_pki import pki, write
+from tests.pipelines.gitlab import commit, git
 from tests.topology.stacks import stack_text
 from tests.versions import CONTRACT_1_13, KUBERNETES, TALOS
 
@@ -31,6 +32,24 @@ def test_all_example_stacks_have_no_findings(checkout: Path, run: Run) -> None:
     assert (code, out.splitlines()) == (0, summaries)
     assert "machineSecrets is not a secret of this stack, but a new cluster needs it" in err
     assert len(err.splitlines()) == 1
+
+
+def test_predicted_failure_is_a_warning_only_if_the_deployed_revision_has_it(checkout: Path, run: Run) -> None:
+    def add_volume(name: str) -> None:
+        provisioning = {"diskSelector": {"match": "system_disk"}, "minSize": "1GiB"}
+        text = document("UserVolumeConfig", name=name, provisioning=provisioning)
+        (checkout / f"patches/worker/70-{name}.yaml").write_text(text)
+
+    add_volume("old")
+    git(checkout, "init", "--quiet")
+    commit(checkout)
+    code, out, _ = run("check", "--stack", "lab")
+    assert code == 2 and "[no-room]" in out and "--from-rev" in out
+    code, _, err = run("check", "--stack", "lab", "--from-rev", "HEAD")
+    assert code == 0 and "[no-room]" in err
+    add_volume("new")
+    code, out, _ = run("check", "--stack", "lab", "--from-rev", "HEAD")
+    assert code == 2 and "volume new" in out and "volume old" not in out
 
 
 def test_finding_shows_file_line_nodes_and_hint(checkout: Path, run: Run) -> None:

@@ -20,7 +20,7 @@ from talos_stacks.cli.commands.new.files import project_files
 from talos_stacks.cli.commands.new.questions import all_keys, prompt
 from talos_stacks.cli.main import main
 from talos_stacks.cli.options import selected_stack
-from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, arguments
+from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, VARIANTS, arguments
 from tests.cli.support import ROOT, Run
 from tests.docs.examples import guide_cluster
 from tests.docs.outputs import assert_documented
@@ -91,10 +91,16 @@ def test_scaleway_stack_gets_port_forwards(answers: dict[str, str], mode: object
     assert cluster.get("firewall") == (firewall if mode else None)
 
 
-def test_scaleway_flags_without_an_address_still_write_a_stack_and_warn(tmp_path: Path, run: Run) -> None:
+def test_scaleway_port_forwards_need_the_addresses_that_may_use_them(run: Run) -> None:
     code, _, err = run("new", "mine", *arguments("scaleway")[:-2])
-    assert code == 0 and "firewall.talosApi: is missing, so anyone on the Internet can configure" in err
-    assert "firewall" not in yaml.safe_load((tmp_path / "mine/Pulumi.mine.yaml").read_text())["config"][CLUSTER_KEY]
+    assert code == 1 and "--set firewall.talosApi=…: the public addresses" in err
+
+
+@pytest.mark.parametrize(("platform", "answers"), VARIANTS.values(), ids=VARIANTS)
+def test_every_variant_has_no_warning_and_says_where_pods_run(platform, answers, run: Run, tmp_path: Path) -> None:
+    assert run("new", "mine", *arguments(platform, **answers))[::2] == (0, "")
+    assert run("check", "--project", "mine", "--without-secrets")[:2] == (0, "mine: no findings\n")
+    assert _written(tmp_path)["allowSchedulingOnControlPlanes"] is (answers.get("workers") == "none")
 
 
 @pytest.mark.parametrize(("mode", "is_asked"), [("", True), ("true", True), ("false", False)])

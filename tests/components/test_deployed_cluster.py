@@ -8,6 +8,7 @@ from pulumi.resource import DependencyResource
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks import Cluster, ClusterArgs
+from talos_stacks.internal_variables import REHEARSAL_BASE
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.pulumi_state import tokens
@@ -99,3 +100,24 @@ def test_kubernetes_provider_that_has_the_old_endpoint_stops_the_preview(topolog
     monkeypatch.setattr(Mocks, "call", call_with_stack)
     with pytest.raises(pulumi.RunError, match='Kubernetes provider "shop"'):
         preview(topology)
+
+    warnings = []
+    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
+    preview(topology)
+    assert any('"shop"' in warning for warning in warnings)
+
+
+def test_predicted_failure_stops_only_the_update_that_introduces_it(topology, state, monkeypatch):
+    topology["images"]["default"]["extensions"] = ["siderolabs/tailscale"]
+    third = topology["nodes"][1] | {"name": "third", "address": "10.30.0.122"}
+    state[:] = deployed_resources(make_plan(topology, patches=ROOT / "patches"))
+    warnings = []
+    monkeypatch.setattr(pulumi.log, "warn", lambda message, *_, **__: warnings.append(message))
+    preview(topology)
+    assert any("[extension-waits]" in warning for warning in warnings)
+
+    topology["nodes"].append(third)
+    with pytest.raises(pulumi.RunError, match=r"\(third\): .*\[extension-waits\]"):
+        preview(topology)
+    monkeypatch.setenv(REHEARSAL_BASE, "1")
+    preview(topology)

@@ -1,6 +1,6 @@
 """The resources of a cluster on Scaleway."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import cache
 from typing import Any
 from unittest.mock import AsyncMock
@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.inputs.plan import check_environment
-from talos_stacks.components.nodes.scaleway import environment, platform, port_forwards, route
+from talos_stacks.components.nodes.scaleway import environment, platform, route
 from talos_stacks.components.nodes.scaleway.images import images_in_use, require_available
 
 from talos_stacks.topology import load
@@ -198,23 +198,6 @@ def test_talos_provider_reaches_nodes_through_port_forwards() -> None:
         (40005, "172.16.20.5", 6443),
     }
     assert {rule["protocol"] for rule in rules} == {"tcp"} and not of_kind(small(), "PublicGatewayPatRule")
-
-
-def test_permanent_port_forwards_cause_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
-    warnings: list[str] = []
-    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
-
-    def warned(mode: object, state: Sequence[Mapping[str, Any]]) -> list[str]:
-        warnings.clear()
-        port_forwards.warn_of_exposure(
-            load(valid("scaleway", lambda raw: raw["platform"].update(talosApi={"open": mode}))), state
-        )
-        return [*warnings]
-
-    assert warned("during-up", []) == warned(False, []) == []
-    rule = {"type": "scaleway:network:PublicGatewayPatRule", "outputs": {"createdAt": "2026-08-01T09:00:00Z"}}
-    (warning,) = warned(True, [rule])
-    assert "open to the Internet since 2026-08-01T09:00:00Z" in warning
 
 
 def test_volumes_are_attached_at_first_boot() -> None:

@@ -21,7 +21,7 @@ from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, Targets
+from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, KNOWN_FINDINGS, TARGETS, BegunUpdate, Targets
 from talos_stacks.pulumi_state.release import WRITTEN_BY
 from tests.components.mocked import requests
 from tests.deployed import unfinished
@@ -67,7 +67,11 @@ def program(empty_memory, tmp_path, monkeypatch):
 
 async def begin(program, state=STATE, topology=TOPOLOGY):
     update = StoredUpdate(state, topology, growing=[WORKER])
-    await update.begin(SimpleNamespace(register_outputs=program.registered.update), {WORKER: known(TARGET)})
+    await update.begin(
+        SimpleNamespace(register_outputs=program.registered.update),
+        {WORKER: known(TARGET)},
+        SimpleNamespace(keys={"old"}),
+    )
     return update
 
 
@@ -83,7 +87,7 @@ def read_back(program, finished=None):
 async def test_state_has_the_targets_from_the_beginning_until_the_nodes_are_checked(program):
     update = await begin(program)
     assert read_back(program) == BegunUpdate(OPEN_TARGETS, is_unfinished=True, growing=(WORKER,))
-    assert WRITTEN_BY in program.stored
+    assert WRITTEN_BY in program.stored and program.stored[KNOWN_FINDINGS] == ["old"]
     assert read_back(program, await finish(program, update)) == BegunUpdate()
     program.uncordon.assert_awaited_once()
 

@@ -1,6 +1,8 @@
 """The stack that `new` writes on each platform, taken through the printed steps by a user outside any cloud."""
 
 import copy
+import os
+import re
 import socket
 import subprocess
 import sys
@@ -12,7 +14,7 @@ import yaml
 
 from talos_stacks.clients.talos import tls
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
-from tests.cli.new_answers import GATEWAY, GUIDES, OUTSIDE, PLATFORMS
+from tests.cli.new_answers import GATEWAY, GUIDES, OUTSIDE, PLATFORMS, VARIANTS, arguments
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, VIP_PORT, WORKER, WORKER_PORT, new_stack, open_ports
 from tests.e2e.support.rehearsal import next_patch
@@ -60,6 +62,26 @@ def test_printed_steps_lead_to_the_cluster_in_the_guide(
             lab.topology["versions"]["talos"] = next_patch(lab.topology["versions"]["talos"])
             lab.write()
             assert_documented("deploy-preview", lab.cli_result("preview").stdout)
+
+
+@pytest.mark.parametrize(("platform", "answers"), VARIANTS.values(), ids=VARIANTS)
+def test_rehearsal_has_no_warning(platform: str, answers: dict[str, str], tmp_path: Path) -> None:
+    def run(*words: str) -> "subprocess.CompletedProcess[str]":
+        command = [sys.executable, "-m", "talos_stacks.cli", *words]
+        environment = {**os.environ, "LAB_HOME": str(tmp_path / "lab")}
+        return subprocess.run(
+            command, stdin=subprocess.DEVNULL, env=environment, capture_output=True, text=True, check=False
+        )
+
+    project = str(tmp_path / "mine")
+    assert run("new", project, *arguments(platform, **{"controlplanes": "10.20.0.111", **answers})).returncode == 0
+    try:
+        result = run("rehearse", "--project", project, "--stack", "mine")
+    finally:
+        run("lab", "down", "--project", project, "--stack", "mine")
+    output = result.stdout + result.stderr
+    assert result.returncode == 0, output
+    assert [line for line in output.splitlines() if re.search(r"\bwarnings?\b", line, re.IGNORECASE)] == [], output
 
 
 def test_scaleway_node_in_maintenance_mode_admits_no_stranger(tmp_path: Path) -> None:
@@ -123,6 +145,7 @@ def test_openstack_update_that_failed_without_forwards_resumes_with_them(tmp_pat
     with new_stack(tmp_path, "openstack", **OUTSIDE) as (lab, _):
         wanted = copy.deepcopy(lab.topology)
         del lab.topology["firewall"], lab.topology["platform"]["gateway"], lab.topology["platform"]["talosApi"]
+        lab.topology["waivers"] = [{"check": "open-security-groups", "reason": "nobody can reach a lab"}]
         lab.topology["rollout"] = {"timeout": 60}
         lab.save()
         outside = "{pid}:{outside}".format(**lab.run.settings())

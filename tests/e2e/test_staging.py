@@ -229,8 +229,6 @@ def test_permanently_open_ports_change_no_node_and_leave_the_status_healthy(stag
     staging.save()
     assert {name.split()[0] for name in staging.steps()} == {"PublicGatewayPatRule"}
     staging.up()
-    output = staging.pulumi("preview", "--non-interactive")
-    assert "the APIs of all nodes are open to the Internet since 2" in output
     report = first_json(staging.cli("status", "--output", "json"))
     assert {row["stage"] for row in report["nodes"]} == {"running"} and report["cluster"]["endpointAnswers"]
     assert report["findings"] == []

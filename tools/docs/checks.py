@@ -5,7 +5,7 @@ from typing import Any
 
 from components.changes import analysis
 from talos_stacks.lifecycle.inspection import effects
-from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, WARNING_CHECKS, docstring_summary
+from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, SCOPES, WARNING_CHECKS, docstring_summary
 from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, NODE_FAULT
 from talos_stacks.migration.kubeadm import preflight
@@ -32,6 +32,7 @@ Waive its ID under `kubeadm.waivers`, or with `--waive` |"""
 def blocks() -> Iterator[str]:
     """Yield the blocks of the page."""
     yield _INTRODUCTION
+    yield from _new_errors()
     yield from _machine_config_checks()
     yield from _stack_file_rules()
     yield "## Changes"
@@ -44,6 +45,24 @@ def blocks() -> Iterator[str]:
     yield "These conditions must hold before you [migrate from kubeadm](../how-to/migrate-from-kubeadm.md)."
     rows = ((f"`{name}`", sentence(check.description)) for name, check in preflight.CHECKS.items())
     yield table(("ID", "Condition"), rows)
+
+
+def _new_errors() -> Iterator[str]:
+    yield "## Errors only when new"
+    yield (
+        "These checks stop only an update that introduces their finding. If the cluster already runs with it, or did"
+        " so before an earlier update, the finding is a warning."
+    )
+    rows = (
+        (label, ", ".join(f"`{check}`" for check in SCOPES if SCOPES[check] == scope))
+        for scope, label in (("cluster", "Any node has it"), ("node", "The same node has it"))
+    )
+    yield table(("The finding is not new if", "Checks"), rows)
+    yield (
+        "`talos-stacks check` does not read the state, so it reports them all as errors. Correct or waive them, or pass"
+        " the deployed Git revision as `--from-rev`, as the generated pipelines and a rehearsal do. An import writes a"
+        " waiver for each finding that its cluster has."
+    )
 
 
 def _machine_config_checks() -> Iterator[str]:

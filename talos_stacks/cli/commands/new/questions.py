@@ -35,8 +35,6 @@ class Question:
     parse: Callable[[str], Any] = str
     validate: Callable[[str], str] = lambda _: ""
     """Return the error in an answer, if it shows without the other answers."""
-    is_required: bool = True
-    """Whether `new` fails without a terminal if there is no answer. A prompt always needs one."""
 
 
 def _split(text: str) -> list[str]:
@@ -160,6 +158,11 @@ _OPERATORS = Question(
     "the public addresses or networks that you and your CI connect from (only they will reach the nodes)",
     parse=_parse_networks,
 )
+_PRIVATE_OPERATORS = replace(
+    _OPERATORS,
+    text="the networks that you and your CI connect from (only they will reach the nodes)",
+    default=_constant("10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 100.64.0.0/10"),
+)
 _OPENSTACK_ACCESS = {
     "outside": (
         _EXTERNAL_NETWORK,
@@ -173,8 +176,9 @@ _OPENSTACK_ACCESS = {
     "inside": (
         Question("platform.network.id", "the ID of that network (`openstack network list`)"),
         Question("platform.network.subnet", "the ID of its subnet that has the nodes' addresses"),
+        _PRIVATE_OPERATORS,
     ),
-    "routed": (_EXTERNAL_NETWORK,),
+    "routed": (_EXTERNAL_NETWORK, _PRIVATE_OPERATORS),
 }
 """The further questions for each answer to ``RUNS_FROM``."""
 _BY_PLATFORM = {
@@ -247,8 +251,7 @@ def questions(answers: Answers) -> tuple[Question, ...]:
     if answers.get("platform.kind") == "openstack":
         return (*usual, *_OPENSTACK_ACCESS.get(answers.get(RUNS_FROM) or _default_position(answers), ()))
     if answers.get("platform.kind") == "scaleway" and _has_port_forwards(answers):
-        # Scripts for earlier releases do not give this answer. They get a warning.
-        return (*usual, replace(_OPERATORS, is_required=False))
+        return (*usual, _OPERATORS)
     if FOUND not in answers:
         return usual
     is_found = partial(_validate_discovered, _split(answers[FOUND]))
@@ -273,7 +276,7 @@ def answer_errors(answers: Answers) -> Iterator[str]:
         answer = answers.get(question.key) or ""
         if error := question.validate(answer) if answer else "":
             yield f"--set {question.key}={answer}: {error}; expected {question.text}"
-        elif question.is_required and not (answer or _default(question, answers)):
+        elif not (answer or _default(question, answers)):
             yield f"--set {question.key}=…: {question.text}"
 
 
@@ -349,8 +352,7 @@ def build_cluster(answers: Answers) -> dict[str, Any]:
     texts: dict[str, Any] = {}
     for question in questions(answers):
         texts[question.key] = answers.get(question.key) or _default(question, {**answers, **texts})
-    answered = [question for question in questions(answers) if question.is_required or texts[question.key]]
-    values = {question.key: _parse(question, texts[question.key]) for question in answered}
+    values = {question.key: _parse(question, texts[question.key]) for question in questions(answers)}
     cluster: dict[str, Any] = {"name": texts["name"], "versions": dict(DEFAULT_VERSIONS), "secrets": {"generate": True}}
     for key, value in values.items():
         section, _, rest = key.partition(".")
@@ -358,8 +360,8 @@ def build_cluster(answers: Answers) -> dict[str, Any]:
             _set_nested(cluster, key.split("."), value)
     _add_derived_values(cluster)
     cluster["platform"] = cluster.pop("platform")
-    if _split(texts["workers"]) in ([], ["none"]):  # the default would change with the first worker
-        cluster["allowSchedulingOnControlPlanes"] = True
+    # The default would change with the first worker, and with the last.
+    cluster["allowSchedulingOnControlPlanes"] = _split(texts["workers"]) in ([], ["none"])
     node_values = {key.removeprefix("nodes."): value for key, value in values.items() if key.startswith("nodes.")}
     cluster["nodes"] = [
         {
@@ -401,7 +403,7 @@ def _add_derived_values(cluster: dict[str, Any]) -> None:
     if kind == "scaleway":  # DHCP provides the nameservers
         cluster["endpoint"] = f"https://{next(iter(cluster['apiServer']['loadBalancers']), '')}:6443"
         cluster["platform"]["loadBalancer"] = "LB-S"
-        if "firewall" in cluster and cluster["platform"]["talosApi"]["open"]:
+        if cluster["platform"]["talosApi"]["open"]:
             cluster["platform"]["kubernetesApi"] = {"open": True}
     elif kind != "openstack":
         cluster["network"]["nameservers"] = [cluster["network"]["gateway"]]
