@@ -119,6 +119,7 @@ def cluster(kind="bare-metal"):
     topology = small_cluster(kind)
     topology["manifests"]["folders"] += ["app", "once"]
     topology["manifests"]["bootstrapOnly"] = ["once"]
+    topology.setdefault("waivers", []).append({"check": "secret-in-clear", "reason": "the test needs a literal"})
     return topology
 
 

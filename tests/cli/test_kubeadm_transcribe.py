@@ -301,7 +301,7 @@ def test_own_encryption_config_survives_a_contract_raise_and_is_never_in_plainte
     assert_same_providers("after")
 
 
-def test_cluster_of_nine_nodes_on_openstack_needs_at_most_15_edits(checkout: Path, run: Run) -> None:
+def test_cluster_of_nine_nodes_on_openstack_needs_at_most_17_edits(checkout: Path, run: Run) -> None:
     """Count the values that the guide has the user set or remove, with new control plane addresses and one pause."""
     texts = openstack_cluster()
     (checkout / "evidence").mkdir()
@@ -320,6 +320,7 @@ def test_cluster_of_nine_nodes_on_openstack_needs_at_most_15_edits(checkout: Pat
         "securityGroups": [f"{ID}94"],
     }
     cluster["backup"] = {"recipients": [RECIPIENT], "to": "s3://backups/corp"}
+    cluster["firewall"] = {"talosApi": ["10.30.100.0/24"], "workloads": {"services": {"tcp": ["node-ports"]}}}
     for index in range(3):
         cluster["nodes"][index]["address"] = f"10.30.0.3{index}"
     cluster["kubeadm"]["waivers"] = [{"check": "endpoint-health", "reason": "the pool has a TCP monitor"}]
@@ -338,7 +339,7 @@ def test_cluster_of_nine_nodes_on_openstack_needs_at_most_15_edits(checkout: Pat
 
     before, after = _values(written), _values(stack)
     edits = [path for path in {*before, *after} if before.get(path) != after.get(path)]
-    assert len(edits) == 15, sorted(map(str, edits))
+    assert len(edits) == 17, sorted(map(str, edits))
 
 
 def _values(stack: Any) -> dict[tuple[object, ...], object]:

@@ -268,7 +268,7 @@ def test_program_stops_at_an_obstacle_that_it_has_found(monkeypatch):
 
 @pytest.mark.parametrize("is_imported", [True, False])
 async def test_unfinished_import_keeps_its_guards_without_import_from(program, is_imported):
-    await StoredUpdate(DeployedState(has_imported_secrets=is_imported), TOPOLOGY).begin(holder := Mock(), {})
+    await StoredUpdate(DeployedState(has_imported_secrets=is_imported), TOPOLOGY).begin(holder := Mock(), {}, Mock())
     stored = {tokens.MACHINE_SECRETS: holder.register_outputs.call_args.args[0], tokens.SECRETS: {}}
     resources = [{"urn": f"urn:pulumi:a::b::{kind}::c", "type": kind, "outputs": stored[kind]} for kind in stored]
     assert may_find_running_nodes(TOPOLOGY, DeployedState.of(StateIndex(resources))) is is_imported

@@ -50,6 +50,8 @@ def check(block: Block, tmp_path: Path, capsys: pytest.CaptureFixture[str]):
     def run(stack: str, text: str) -> dict:
         shutil.copy(ROOT / "Pulumi.yaml", tmp_path)
         (tmp_path / f"Pulumi.{stack}.yaml").write_text(text)
+        if "talos-gpu-01" in text:  # Its extensions wait for these kernel modules.
+            shutil.copytree(ROOT / "patches/node/talos-gpu-01", tmp_path / "patches/node/talos-gpu-01")
         shared = (item.text for item in blocks(block.page, "yaml") if item.text.startswith("# shared/"))
         write_files(tmp_path, {content.split()[1]: content.encode() for content in shared})
         platform = yaml.safe_load(text)["config"].get("talos-stacks:cluster", {}).get("platform", {})

@@ -56,6 +56,7 @@ def secret(name: str, **data: str) -> str:
 def embed_secrets(rehearsal: Rehearsal) -> None:
     """Add two Secrets to the manifest folder, and one that Talos creates, as it did with all in earlier releases."""
     rehearsal.patch("manifests/own/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: keys}}")
+    rehearsal.topology["waivers"] = [{"check": "secret-in-clear", "reason": "the test needs a literal"}]
     rehearsal.patch(SECRETS, secret("changed", a="1", b="1") + "---\n" + secret("removed", a="1"))
     rehearsal.patch(MANIFESTS_PATCH, inline_manifest("moved", secret("moved", a="hunter2-moved")))
 

@@ -125,6 +125,7 @@ secure_boot_beside_a_board:
       default: { secureBoot: true }
       rpi-generic: { overlay: *board, extraKernelArgs: *arguments, architecture: arm64 }
 extensions_that_are_not_sorted:
+  waived: [extension-waits]
   cluster:
     worker: { schematic: { customization: { systemExtensions: { officialExtensions: [siderolabs/zfs, siderolabs/drbd] } } } }
 an_installer_of_ones_own:

@@ -35,6 +35,7 @@ a_node_that_overrides_its_role_and_all_in_json:
     worker/limits.yml: "machine: { sysctls: { vm.swappiness: '20' } }"
     node/worker-1/limits.yaml: '{"machine": {"sysctls": {"vm.swappiness": "30", "fs.file-max": {"$patch": "delete"}}}}'
 patches_and_encrypted_secrets_in_other_folders:
+  waived: [disk-twice]
   cluster: { patchesDir: shared, secretsPath: keys/prod.sops.yaml }
   files:
     secrets.yaml: null
@@ -153,6 +154,7 @@ templates_for_every_node:
     node/worker-3/input.yaml: "machine: { kernel: { modules: [{ name: uinput }] } }"
   plaintext: ["# A second port can join later."]
 only_documents_of_talos_114:
+  waived: [release-defect]
   cluster: { clusterEndpoint: "https://10.1.0.10:6443", talosVersion: 1.14.1 }
   nodes: *five
   addresses: *addresses
