@@ -35,7 +35,7 @@ VARIANTS = {
     "openstack-routed": ("openstack", {}),
     "openstack-inside": (
         "openstack",
-        {"platform.externalNetwork": "", "platform.network.id": ID, "platform.network.subnet": ID},
+        {"platform.externalNetwork": "", "platform.network.id": ID, "platform.network.subnet": f"{ID[:-1]}1"},
     ),
     **{
         f"scaleway-{mode}": ("scaleway", {"platform.talosApi.open": mode} | ({} if mode != "false" else _NO_FIREWALL))
