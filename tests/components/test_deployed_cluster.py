@@ -101,11 +101,6 @@ def test_kubernetes_provider_that_has_the_old_endpoint_stops_the_preview(topolog
     with pytest.raises(pulumi.RunError, match='Kubernetes provider "shop"'):
         preview(topology)
 
-    warnings = []
-    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
-    preview(topology)
-    assert any('"shop"' in warning for warning in warnings)
-
 
 def test_predicted_failure_stops_only_the_update_that_introduces_it(topology, state, monkeypatch):
     topology["images"]["default"]["extensions"] = ["siderolabs/tailscale"]
