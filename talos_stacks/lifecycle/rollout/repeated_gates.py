@@ -99,6 +99,8 @@ class RepeatedGates:
         async with wait_options.client_pool(self._credentials) as client_pool:
             for node in nodes:
                 task = NodeTask(**task_fields(self._topology, node, self._control_planes))
+                if wait_options is not self._wait_options:  # A brief check does not wait for a rebuild either.
+                    task = replace(task, health_checks=replace(task.health_checks, timeout=wait_options.timeout))
                 await MachineNode(task, client_pool, wait_options).wait_for_workload()
         await LeaseGate(self._control_planes, self._credentials, wait_options).wait_for_unverified(nodes)
 

@@ -13,8 +13,10 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK, UNVERIFIED
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+from talos_stacks.lifecycle.node.open_records import read_open_records
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.outcome import NodesInState, OutcomeCheck
+from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT
@@ -272,3 +274,15 @@ async def test_new_node_that_fails_its_gate_gets_a_record(stack):
     with pytest.raises(NotReady):
         await gates.after_create[-1](args)
     assert is_unverified(memory)
+
+
+async def test_brief_check_does_not_wait_for_the_storage_to_recover(stack):
+    memory = stack.deploy()
+    Ceph(memory).degrade()
+    memory.kubernetes.annotations("w1")[UNVERIFIED] = "true"
+    stack.start_update()
+    rollout = stack.topology.rollout.model_copy(update={"health_check_timeout": 600})
+    topology = stack.topology.model_copy(update={"rollout": rollout})
+    records = await read_open_records(topology.nodes, topology.controlplanes, memory.credentials)
+    await RepeatedGates(topology, memory.credentials, wait_options(stack)).check_briefly(topology.nodes, (), records)
+    assert is_unverified(memory) and memory.clock.now < 60
