@@ -120,7 +120,8 @@ def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: s
     """
     remaining = [item for text in new.values() for item in named_objects(str(text))]
     for manifest, change in changes(old, new).items():
-        objects = named_objects(str(old.get(manifest, "")))
+        is_now_hidden = change != REMOVED and not named_objects(str(new[manifest]))  # it may still have its objects
+        objects = [] if is_now_hidden else named_objects(str(old.get(manifest, "")))
         data = dropped_objects([item for item in objects if item.get("kind") in DATA_KINDS], remaining)
         dropped = [name for name in dropped_objects(objects, remaining) if name not in data]
         if change == REMOVED and not objects:

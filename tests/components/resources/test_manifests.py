@@ -7,6 +7,7 @@ from pathlib import Path
 import pulumi
 import pytest
 import yaml
+from talos_stacks.components.changes.manifests import _describe_changes
 from talos_stacks.components.resources.manifests import _manifest_inputs, visible_manifests
 
 from talos_stacks.clients.talos.manifests import digest
@@ -111,3 +112,8 @@ def test_manifest_that_an_earlier_release_stored_as_text_is_no_change() -> None:
     state = {"manifests": {"own": CONFIG_MAP}}
     assert changed(state, {"manifests": {"own": digest(("own", CONFIG_MAP))}}) == {}
     assert changed(state, {"manifests": {"own": digest(("own", SECRET))}}) == {'manifests["own"]': "changed"}
+
+
+def test_manifest_that_becomes_a_digest_is_not_said_to_lose_its_objects() -> None:
+    lines = _describe_changes({"own": CONFIG_MAP}, {"own": digest(("own", CONFIG_MAP))}, "deleted", "its objects")
+    assert list(lines) == ["manifest own: changed"]
