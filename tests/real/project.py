@@ -228,6 +228,7 @@ class Project:
             "PULUMI_CONFIG_PASSPHRASE_FILE": str(self.folder / "passphrase"),
             "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
             "TALOS_STACKS_DOWNLOADS": "off",  # the plugins that it needs are in bin/
+            "CI": "",  # it stands for a workstation, whose folder keeps the snapshots
             "PULUMI_SKIP_UPDATE_CHECK": "true",
             "XDG_STATE_HOME": str(self.folder / "user-state"),
             "NO_COLOR": "1",
