@@ -93,6 +93,7 @@ async def test_new_node_must_become_ready_if_the_cluster_has_a_cni(stack):
 
     for machine in memory.control_planes:
         memory[machine.name].unmet = ("nodeReady",)
+        memory.kubernetes.set_ready(machine.name, False)
     stack.start_update()
     await stack.rollout._gates.runner.run(join)
 
