@@ -78,7 +78,7 @@ def test_each_correction_takes_the_update_to_its_next_stage(rehearsal, kind, reb
     rehearsal.patch("all/70-mirror.yaml", dead_mirror("registry.k8s.io"))
     rehearsal.patch("controlplane/71-flag.yaml", document("KubeAPIServerConfig", extraArgs={"no-such-flag": "1"}))
     rehearsal.patch("worker/72-mirror.yaml", dead_mirror("ghcr.io"))
-    waivers = [{"check": "unknown-argument", "reason": "a stage of the test"}]
+    waivers = [*small_cluster(kind).get("waivers", ()), {"check": "unknown-argument", "reason": "a stage of the test"}]
     start(rehearsal, kind, versions=DEFAULT | {"kubernetes": UNRELEASED}, waivers=waivers)
 
     def correct(patch=None, **topology):
