@@ -34,6 +34,7 @@ _FREE_LISTS = ("args", "command")
 _FREE_MAPS = ("annotations", "binaryData", "data", "options", "parameters", "volumeAttributes")
 _FREE_PAIRS = (["env", "value"], ["httpHeaders", "value"])
 _LABEL_MAPS = frozenset(("labels", "matchLabels", "nodeSelector", "selector", *NAMES_A_KEY))
+_SMALL_NUMBER = re.compile(r"[0-9]{1,4}")
 _FLAG_BEFORE_VALUE = re.compile(r"--?[\w.-]+")
 _PUBLIC_KEYS = ("caBundle", "uid")
 """The keys whose values are encoded like secrets, but are public."""
@@ -100,7 +101,7 @@ def _may_be_secret(item: Entry, entry: Entry, label: str) -> bool:
     if entry.is_empty or entry.text.lower() in SWITCHES:
         return False
     keys = [key for key in entry.path[len(item.path) :] if isinstance(key, str)]
-    if entry.node.tag == PLAIN and entry.text.isdecimal():
+    if entry.node.tag == PLAIN and _SMALL_NUMBER.fullmatch(entry.text):
         return is_secret_key(label) or label == "pin"
     if not _is_free_text(kind, keys):
         return value_may_be_secret(label, entry.text)

@@ -3,6 +3,7 @@
 Only definite secrets are reported, because each one stops an update.
 """
 
+import base64
 from collections.abc import Iterator
 from contextlib import suppress
 
@@ -11,7 +12,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder, is_manifest_
 from talos_stacks.machineconfig.redaction import is_machine_secret, is_named_secret
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry
-from talos_stacks.utilities.secret_patterns import assigns_secret, has_secret_format, has_secret_line
+from talos_stacks.utilities.secret_patterns import assigns_secret, has_secret_format, has_secret_line, is_public_entry
 
 _VARIABLES = ("env", "variables")
 """The keys of environment variable maps."""
@@ -63,7 +64,7 @@ def leftover_markers(entry: Entry) -> list[str]:
 
 
 def plaintext_secret_objects(entry: Entry) -> Iterator[str]:
-    """Name each Secret in an inline manifest that has data, none of which comes from a secret reference."""
+    """Name each Secret in an inline manifest that has secret data, none of which comes from a secret reference."""
     if not is_manifest_entry(entry):
         return
     try:
@@ -71,10 +72,18 @@ def plaintext_secret_objects(entry: Entry) -> Iterator[str]:
     except ConfigError:  # the manifest check reports this
         return
     for root in objects:
-        kind = root.get("kind")
-        values = [
-            value.text for key in _SECRET_DATA_KEYS if (data := root.get(key)) for value in data.keys if value.text
-        ]
-        if kind and kind.text == "Secret" and values and not any(map(has_placeholder, values)):
+        if not (kind := root.get("kind")) or kind.text != "Secret":
+            continue
+        entries = (value for key in _SECRET_DATA_KEYS if (data := root.get(key)) for value in data.keys)
+        values = [value.text for value in entries if has_placeholder(value.text) or not _is_public(value)]
+        if values and not any(map(has_placeholder, values)):
             name = "/".join(part.text for key in ("namespace", "name") if (part := root.get("metadata", key)))
             yield f"Secret {name}" if name and not has_placeholder(name) else "a Secret"
+
+
+def _is_public(entry: Entry) -> bool:
+    try:
+        text = base64.b64decode(entry.text, validate=True).decode() if entry.path[-2] == "data" else entry.text
+    except ValueError:
+        return False
+    return is_public_entry(str(entry.path[-1]), text)

@@ -40,7 +40,7 @@ _SECRET_NAME = re.compile(rf"(?:{_SECRET_WORD})$", re.IGNORECASE)
 _SECRET_FORMAT = re.compile(rf"{PRIVATE_KEY.pattern}|{_AGE_IDENTITY}1|{URL_CREDENTIALS}", re.DOTALL)
 _SECRET_ASSIGNMENT = re.compile(
     rf"^\s*[\"']?[\w.-]*(?:{_SECRET_WORD})[\"']?[ \t]*[:=][ \t]*[\"']?"
-    r"(?!/|\$|file:|op://|ENC\[|(?:true|false|none|null)\b)[^\s\"'#]",
+    r"(?!/|\$|file:|op://|ENC\[|(?:true|false|none|null|yes|no|on|off|[01])(?![^\s\"',]))[^\s\"'#]",
     re.IGNORECASE | re.MULTILINE,
 )
 _SECRET_LINE = re.compile(
@@ -199,6 +199,12 @@ def replace_encoded(text: str, replacement: str) -> str:
 def is_referring_name(name: str) -> bool:
     """Return whether a name, such as ``secretName`` or ``TOKEN_FILE``, is for the location of a secret."""
     return _ends_with(name, _REFERRING_NAMES)
+
+
+def is_public_entry(name: str, value: str) -> bool:
+    """Return whether an entry of a Kubernetes Secret is a certificate, or a setting such as ``type`` or ``url``."""
+    is_setting = _ends_with(name, _PUBLIC_NAMES | {"url"}) and is_clearly_public(name, value)
+    return is_setting or without_certificates(value).strip().lower() in SWITCHES
 
 
 def is_clearly_public(name: str, value: str) -> bool:

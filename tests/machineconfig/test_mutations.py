@@ -249,6 +249,9 @@ def test_plaintext_secret_in_a_manifest_warns(text: str, tmp_path: Path) -> None
         *(f"cluster: {text}\n".replace("hunter2", "{{ secret('pw') }}") for text in PLAINTEXT_IN_MANIFESTS),
         "machine: {env: {TOKEN_FILE: /var/a, TOKEN: /var/a, TOKEN_TTL: '3600', GIT: 'ssh://git@example.net/a'}}\n",
         "cluster: {inlineManifests: [{name: a, contents: '{apiVersion: v1, kind: Secret, metadata: {name: a}}'}]}\n",
+        "cluster: {inlineManifests: [{name: a, contents: '{apiVersion: v1, kind: Secret, metadata: {name: a},"
+        " data: {type: aGVsbQ==}, stringData: {url: https://example.net/charts, enableOCI: on}}'}]}\n",
+        "machine: {env: {USE_TOKEN: 'yes', SECOND_PASS: '0'}}\n",
         PLAINTEXT[0].replace("password: hunter2", "password: ''"),
         "cluster: {extraManifests: ['https://example.net/password'], apiServer: {extraArgs: {password: hunter2}}}\n",
         "machine: {sysctls: {net.ipv4.tcp_fastopen_key: 'a'}, nodeAnnotations: {a: password}}\n",

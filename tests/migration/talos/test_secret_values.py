@@ -77,6 +77,10 @@ def test_free_text_of_a_machine_config_is_encrypted_unless_it_is_clearly_public(
     assert len(collector.values) == 1
 
 
+def test_number_that_may_be_a_secret_is_hidden():
+    assert "839201" in "".join(hidden_in(of_kind("Login", "spec: {passwords: [839201]}")))
+
+
 def test_secret_that_the_user_declares_public_stays_readable():
     files, secrets = imported(of_kind("ConfigMap", "data: {a: motto, b: hush}"), plaintext=["appA"])
     assert secrets == {"appB": "hush"} and "motto" in str(files)
