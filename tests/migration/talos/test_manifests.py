@@ -161,7 +161,7 @@ class Project:
     def set_secret(self, name: str, value: str) -> None:
         file = self.folder / "Pulumi.prod.yaml"
         if f"talos-stacks:{name}:" not in file.read_text():
-            file.write_text(f"{file.read_text()}  talos-stacks:{name}: {'x' * len(value)}\n")
+            file.write_text(f"{file.read_text()}  talos-stacks:{name}:\n    secure: {'x' * (len(value) * 4 // 3)}\n")
 
     def use(self, example: ExampleCluster) -> None:
         (self.configs / "cp-1.yaml").write_text(configurations(example)["cp-1"])
