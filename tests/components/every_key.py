@@ -68,6 +68,7 @@ def keys(kind: str) -> frozenset[str]:
     return frozenset(keys_of(_SCHEMA["$defs"][kind]))
 
 
+@cache
 def locations(kind: str) -> dict[str, Location]:
     """Return the location of each key in the cluster. If a key occurs several times, the last one wins."""
     result: dict[str, Location] = {}

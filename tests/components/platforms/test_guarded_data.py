@@ -1,17 +1,20 @@
 """No change of the stack file erases a VM or a volume of a running cluster, unless the user names it."""
 
 import contextlib
+import errno
 import re
+from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from grpclib.client import Channel
 from talos_stacks.components.nodes.guarded_data import GuardedData
 
 from talos_stacks.internal_variables import CHECK_DELETION
+from talos_stacks.pulumi_state import tokens
 from tests.advice.reading import replaced_urns
 from tests.components import every_key
-from tests.components.changes.support import deployed_resources
-from tests.components.every_key import edited, locations, planned, section
+from tests.components.every_key import edited, locations, section
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError
@@ -31,10 +34,15 @@ WITH_DATA = {
 
 def cluster(kind, **worker):
     """Return the small cluster with a data volume on its worker. None removes a key."""
-    result = small_cluster(kind)
+    result = small_cluster(kind) | {"allowSchedulingOnControlPlanes": False}
     keys = result["nodes"][1] | WITH_DATA[kind] | worker
     result["nodes"][1] = {key: value for key, value in keys.items() if value is not None}
     return result
+
+
+@pytest.fixture(autouse=True)
+def without_nodes(monkeypatch):
+    monkeypatch.setattr(Channel, "_create_connection", AsyncMock(side_effect=OSError(errno.ENETUNREACH, "no route")))
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +50,7 @@ def first_updates(tmp_path_factory):
     deployments = {}
 
     def deployed(kind, topology):
-        key = (kind, topology["name"])
+        key = str(topology)
         if key not in deployments:
             deployments[key] = Deployment(Site(kind, tmp_path_factory.mktemp(kind), topology))
             deployments[key].secrets |= SECRETS
@@ -60,7 +68,7 @@ def running(first_updates, tmp_path):
         topology = topology or cluster(kind)
         result = first_updates(kind, topology).copy(tmp_path)
         result.secrets |= SECRETS
-        result.applied = deployed_resources(planned(topology))
+        result.applied = [entry for entry in result.state.values() if tokens.BRING_UP in entry["urn"]]
         return result
 
     return stack
@@ -125,12 +133,14 @@ def test_retired_volume_is_deleted_and_its_entry_can_go(running):
 
 @pytest.mark.parametrize("is_in_config", [True, False])
 def test_detached_volume_is_guarded_unless_talos_never_had_it(running, is_in_config):
-    stack, without = running("openstack"), cluster("openstack", volumes=None)
+    without = cluster("openstack", volumes=None)
+    earlier_configs = running("openstack", without).applied
+    stack = running("openstack")
     del stack.state[stack.resource("VolumeAttach", DATA)["urn"]]
     if is_in_config:
         assert "volume data" in error_of(stack.preview, without)
     else:
-        stack.applied = deployed_resources(planned(without))
+        stack.applied = earlier_configs
         assert erased(stack.preview(without)) == {Step("delete", "Volume", DATA)}
 
 
