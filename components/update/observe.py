@@ -8,8 +8,6 @@ from typing import TypeVar
 
 import pulumi
 
-from talos_stacks.clients import kubernetes
-from talos_stacks.clients.kubernetes.pods import host_path_users
 from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
 from talos_stacks.deployed.admin_credentials import admin_candidates
 from talos_stacks.deployed.kept_behavior import with_kept_behavior
@@ -108,14 +106,16 @@ async def _read_volumes(change: StackChange) -> tuple[set[tuple[str, str]], set[
 
 
 async def _read_host_paths(change: StackChange) -> Mapping[str, Sequence[str]] | None:
-    from talos_stacks.lifecycle.node.kubernetes_node import poll_api  # slow to import
+    from talos_stacks.clients.kubernetes import KubernetesError  # slow to import
+    from talos_stacks.clients.kubernetes.pods import host_path_users
+    from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 
     state = change.state
     servers = [NodeRef(name, state.addresses[name]) for name, node in state.nodes.items() if node.is_controlplane]
     try:
         async with QUICK_PROBE.client_pool(admin_candidates(state)[0]) as client_pool:
             return await poll_api(client_pool, servers, servers[-1], QUICK_PROBE, host_path_users)
-    except (NotReady, kubernetes.KubernetesError):
+    except (NotReady, KubernetesError):
         if not pulumi.runtime.is_dry_run():
             return None
     pulumi.log.warn("Kubernetes does not respond, so only the update can check its pods against the new Talos version")

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed.kept_behavior import with_kept_behavior
 from talos_stacks.deployed.talos_platforms import on_machine_platforms
 from talos_stacks.deployed.zones import in_machine_zones
 from talos_stacks.findings import FindingsError, plural
@@ -80,6 +79,8 @@ class PreparedStack:
 
     def with_secrets(self, state: "DeployedState") -> "PreparedStack":
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
+        from talos_stacks.deployed.kept_behavior import with_kept_behavior  # imports the slow checks
+
         add_secrets(state.config.values())
         if errors := tuple(_secret_errors(self.plan, state)):
             raise _stack_error(self.file, errors)
