@@ -16,8 +16,8 @@ _STEPS = {
 }
 _FOLLOW_UP = {
     "talos": "Old talosconfigs stop working: issue new ones with `talos-stacks access --role ROLE --out FILE`",
-    "kubernetes": "Old kubeconfigs stop working: export the output again. The pods that have the old CA are"
-    " restarted, one of each workload at a time (docs/reference/secrets.md#phases-of-a-ca-rotation)",
+    "kubernetes": "Old kubeconfigs stop working: run `talos-stacks kubeconfig --force`. The pods that have the old"
+    " CA are restarted, one of each workload at a time (docs/reference/secrets.md#phases-of-a-ca-rotation)",
     "token": "No node can join with the old token: machine configs that were generated elsewhere need the new one",
 }
 """What the user must do after each kind of rotation."""

@@ -141,6 +141,11 @@ class Node(Model):
         return None
 
     @property
+    def declared_disks(self) -> Mapping[tuple[str, ...], Disk]:
+        """All disks that the stack file declares, by their keys in the node's entry."""
+        return {}
+
+    @property
     def other_disks(self) -> tuple[Disk, ...]:
         """The other disks that the stack file declares."""
         return ()
@@ -186,6 +191,16 @@ class Platform(Model):
     @property
     def server_scope(self) -> str | None:
         """Where the cloud controller manager searches for a node's server by its name."""
+        return None
+
+    @property
+    def opens_to_others(self) -> bool:
+        """Whether security groups alone stand between the nodes and a network that is not the stack's own."""
+        return False
+
+    @property
+    def public_load_balancer(self) -> IPv4Address | None:
+        """The public address of a load balancer for the Kubernetes API that admits everyone."""
         return None
 
     @property

@@ -192,8 +192,12 @@ def without_certificates(text: str) -> str:
 
 
 def replace_encoded(text: str, replacement: str) -> str:
-    """Replace what seems to be base64. Paths, names and hexadecimal digests stay."""
-    return _ENCODED.sub(lambda match: replacement if _is_encoded(_DIGEST.sub("", match[0])) else match[0], text)
+    """Replace what seems to be base64. Paths, names, UUIDs and hexadecimal digests stay."""
+
+    def replace(match: re.Match[str]) -> str:
+        return replacement if not match[0].islower() and _is_encoded(_DIGEST.sub("", match[0])) else match[0]
+
+    return _ENCODED.sub(replace, text)
 
 
 def is_referring_name(name: str) -> bool:

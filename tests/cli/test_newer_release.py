@@ -102,7 +102,7 @@ def test_snapshot_gets_past_a_newer_state_and_project(run, checkout, monkeypatch
 
     (checkout / "talos-stacks.json").write_text(json.dumps({"version": "9.0.0"}))
     monkeypatch.setattr("talos_stacks.cli.deployed.cluster_context.ClusterContext.require_identities", lambda _: None)
-    monkeypatch.setattr(snapshot, "_backup_settings", stop)
+    monkeypatch.setattr(snapshot, "snapshot_target", stop)
     _, _, err = run("etcd", "snapshot", "--stack", "lab")
     assert "warning: talos-stacks.json was written by" in err and "error: the cluster was loaded" in err
 

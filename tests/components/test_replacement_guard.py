@@ -92,7 +92,7 @@ def test_request_covers_only_its_target_and_that_machine(target, allowed, reques
 
 def test_stack_file_replaces_only_the_node_that_it_names():
     guard = ReplacementGuard(STATE, {"w-1"})
-    assert (guarded(guard), guard.requested, guard.rejoining) == ({"w-2"}, {"w-1"}, {"w-1"})
+    assert (guarded(guard), guard.requested, guard.rejoining) == ({"w-2", "boot", "data"}, {"w-1"}, {"w-1"})
 
 
 @pytest.mark.parametrize(

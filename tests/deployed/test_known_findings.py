@@ -67,6 +67,10 @@ LONGHORN = {"rollout": {"healthChecks": ["longhorn"]}}
 FORWARDS = {"platform": {**small_cluster("scaleway")["platform"], "talosApi": {"open": "during-up"}}}
 CLOUD_PROVIDER = "cluster: {externalCloudProvider: {enabled: true}}\n"
 NO_CNI = network(cni="none", kubeProxy=True)
+EXISTING_NETWORK = small_cluster("openstack")["platform"] | {
+    "externalNetwork": None,
+    "network": {"id": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", "subnet": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c12"},
+}
 CASES = {
     # The check: the stack's keys and patches without the mistake, and with it.
     "secret-in-clear": ({}, {"all": PASSWORD}),
@@ -98,7 +102,7 @@ CASES = {
     "anonymous-access": ({}, {"controlplane": ANONYMOUS}),
     "extension-waits": ({}, extensions("tailscale")),
     "longhorn-extensions": ({**LONGHORN, **extensions("iscsi-tools", "util-linux-tools")}, LONGHORN),
-    "open-security-groups": ({"kind": "openstack", "firewall": FIREWALL}, {"kind": "openstack"}),
+    "open-security-groups": ({"kind": "openstack"}, {"kind": "openstack", "platform": EXISTING_NETWORK}),
     "open-port-forwards": ({"kind": "scaleway", **FORWARDS, "firewall": FIREWALL}, {"kind": "scaleway", **FORWARDS}),
 }
 

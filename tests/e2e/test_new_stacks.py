@@ -145,7 +145,6 @@ def test_openstack_update_that_failed_without_forwards_resumes_with_them(tmp_pat
     with new_stack(tmp_path, "openstack", **OUTSIDE) as (lab, _):
         wanted = copy.deepcopy(lab.topology)
         del lab.topology["firewall"], lab.topology["platform"]["gateway"], lab.topology["platform"]["talosApi"]
-        lab.topology["waivers"] = [{"check": "open-security-groups", "reason": "nobody can reach a lab"}]
         lab.topology["rollout"] = {"timeout": 60}
         lab.save()
         outside = "{pid}:{outside}".format(**lab.run.settings())

@@ -7,8 +7,6 @@ from dataclasses import replace
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.values import get
-from talos_stacks.topology import BareMetalNode
-from talos_stacks.topology.disk import Disk
 
 _DEVICES = ("machine", "disks", "*", "device")
 _DEVICE_NAME = r"/dev/[\w*?-]+"
@@ -63,11 +61,7 @@ def _check_declared_disks(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     owners: dict[str, FinalConfig] = {}
     for final in finals:
         node = final.node
-        if not isinstance(node, BareMetalNode):
-            continue
-        named: dict[Path, Disk] = {("disks", name): disk for name, disk in node.disks.items()}
-        disks = named if node.install_disk in named.values() else {("installDisk",): node.install_disk, **named}
-        for path, disk in disks.items():
+        for path, disk in node.declared_disks.items():
             if disk.wwid and (other := owners.setdefault(disk.wwid, final)) is not final:
                 message = f"is also the WWID of a disk on {other.node.name}"
                 hint = f"use the WWID that talosctl get disks shows for {node.name}"

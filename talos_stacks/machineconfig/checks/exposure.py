@@ -6,7 +6,6 @@ from dataclasses import replace
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet
-from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
 
 SECURITY_GROUPS, PORT_FORWARDS = "open-security-groups", "open-port-forwards"
 _TALOS_API = ("firewall", "talosApi")
@@ -14,19 +13,18 @@ _RISK = "can configure a new or reset node"
 
 
 def check_security_groups(final: FinalConfig) -> Iterator[Finding]:
-    """Reject OpenStack security groups or a public load balancer that admit everyone, unless `firewall` says so."""
+    """Reject an OpenStack floating IP or existing network without a `firewall` that says who may connect."""
     platform, firewall = final.topology.platform, final.topology.firewall
-    if not isinstance(platform, OpenStackSettings):
-        return
-    if firewall is None and platform.has_security_groups:
+    has_public_address = platform.has_security_groups and any(address.is_global for address in final.node.addresses)
+    if firewall is None and (platform.opens_to_others or has_public_address):
         message = f"{_missing(final)}, so the security groups admit everyone, and anyone with a route {_RISK}"
         hint = "set it and firewall.kubernetesApi to the networks that you and your pipelines connect from"
         yield Finding.at(_TALOS_API, NOTHING, message, hint)
     is_public = firewall is not None and any(network.prefixlen == 0 for network in firewall.kubernetes_api)
-    if platform.load_balancer and platform.floating_address and not is_public:
+    if platform.public_load_balancer and not is_public:
         message = "is on a load balancer, which admits everyone to the Kubernetes API, whatever the firewall says"
         hint = "add 0.0.0.0/0 to firewall.kubernetesApi if you want that, or use network.vip instead of a load balancer"
-        yield Finding.at(("platform", "floatingAddress"), platform.floating_address, message, hint)
+        yield Finding.at(("platform", "floatingAddress"), platform.public_load_balancer, message, hint)
 
 
 def check_port_forwards(final: FinalConfig) -> Iterator[Finding]:

@@ -57,6 +57,4 @@ def small_cluster(kind: str) -> Any:
     cluster["platform"] = {"kind": kind, **settings["platform"]}
     cluster["nodes"] = [{**node, **settings["node"]} for node in cluster["nodes"]]
     cluster["manifests"] = {"folders": ["runtime-classes", *settings.get("folders", ())]}
-    if kind == "openstack":
-        cluster["waivers"] = [{"check": "open-security-groups", "reason": "nobody can reach a lab"}]
     return cluster

@@ -34,6 +34,12 @@ class BareMetalNode(Node):
         return self.install_disk
 
     @property
+    def declared_disks(self) -> dict[tuple[str, ...], Disk]:
+        """The named disks, and the install disk if it is none of them."""
+        named: dict[tuple[str, ...], Disk] = {("disks", name): disk for name, disk in self.disks.items()}
+        return named if self.install_disk in named.values() else {("installDisk",): self.install_disk, **named}
+
+    @property
     def other_disks(self) -> tuple[Disk, ...]:
         """The named disks other than the install disk."""
         return tuple(disk for disk in self.disks.values() if disk != self.install_disk)

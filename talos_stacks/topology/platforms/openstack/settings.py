@@ -139,6 +139,16 @@ class OpenStackSettings(Platform):
         return f"{self.region} of {self.auth_url}"
 
     @property
+    def opens_to_others(self) -> bool:
+        """Whether the stack has a floating IP, or uses an existing network. Its own router lets no connection in."""
+        return self.has_security_groups and bool(self.floating_address or self.gateway or self.network)
+
+    @property
+    def public_load_balancer(self) -> IPv4Address | None:
+        """The floating IP, if it is attached to the load balancer."""
+        return self.floating_address if self.load_balancer else None
+
+    @property
     def gateway_addresses(self) -> tuple[IPv4Address, ...]:
         """The gateway's address, followed by the floating IP that replaces its forward to the Kubernetes API."""
         if self.gateway is None:
