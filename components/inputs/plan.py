@@ -8,11 +8,12 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.deployed.known_findings import KnownFindings, split_findings
+from talos_stacks.deployed.known_findings import KnownFindings
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
+from talos_stacks.machineconfig.checks.new_findings import split_findings
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.model import Patch

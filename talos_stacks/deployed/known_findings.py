@@ -1,17 +1,17 @@
 """Tell the findings that a deployed cluster runs with from those that an update would introduce."""
 
 import hashlib
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 
 from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.deployed.known_secrets import DeployedValues
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.findings import Finding, Path, merge_by_node
+from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import FINAL_CHECKS, SCOPES, STACK_CHECKS, exposure, manifests, secrets
+from talos_stacks.machineconfig.checks.new_findings import finding_key
 from talos_stacks.machineconfig.checks.talos_access_sections import API_ACCESS
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.schematic import FactoryInstaller
@@ -141,29 +141,3 @@ class KnownFindings:
             names = (item.text for root in parse_entries(text) for item in root.items_at(*path))
             extensions[hashlib.sha256(text.encode()).hexdigest()] = tuple(names)
         return extensions
-
-
-def finding_key(finding: Finding) -> str:
-    """Identify a finding about at most one node, whichever file causes it. The key reveals no value."""
-    nodes = finding.location.nodes if SCOPES.get(finding.check) == "node" else ()
-    return hashlib.sha256(" ".join((finding.check, *nodes, finding.message)).encode()).hexdigest()[:16]
-
-
-def split_findings(
-    findings: Iterable[Finding], is_known: Callable[[Finding], bool]
-) -> tuple[list[Finding], list[Finding]]:
-    """Return the errors, which are the new findings that block, and the warnings. ``is_known`` gets one node's."""
-    errors: list[Finding] = []
-    warnings: list[Finding] = []
-    for finding in findings:
-        new = [part for part in by_node(finding) if finding.blocks_if_new and not is_known(part)]
-        errors += merge_by_node(new)
-        if not new:
-            warnings.append(finding)
-    return errors, warnings
-
-
-def by_node(finding: Finding) -> list[Finding]:
-    """Return a finding once for each of its nodes, or as it is if it has none."""
-    location = finding.location
-    return [replace(finding, location=replace(location, nodes=(name,))) for name in location.nodes] or [finding]

@@ -25,16 +25,16 @@ def test_stacks_sharing_name_and_addresses_cause_warnings(checkout: Path, run: R
     assert err.splitlines() == [
         "warning: project: name: lab used in both copy and lab; change one of them, unless the clusters share no"
         " platform and no kubeconfig",
-        "warning: project: nodes.address: 127.0.10.11 and 4 more used in both copy and lab; change one of them,"
-        " unless the networks are separate",
         "warning: project: network.vip: 127.0.10.5 used in both copy and lab; change one of them,"
+        " unless the networks are separate",
+        "warning: project: nodes.address: 127.0.10.11 and 4 more used in both copy and lab; change one of them,"
         " unless the networks are separate",
     ]
     code, out, _ = run("check", "--output", "json")
     assert [(item["stack"], item["path"]) for item in json.loads(out)["warnings"]] == [
         (None, "name"),
-        (None, "nodes.address"),
         (None, "network.vip"),
+        (None, "nodes.address"),
     ]
     assert run("check", "--stack", "lab")[2] == ""
 

@@ -231,7 +231,7 @@ def test_unused_keys_are_reported_except_for_other_projects(checkout: Path, run:
     assert [line.split(":", 2)[2] for line in out.splitlines()[1:]] == [
         ' talos-stacks:clutser: is not used; did you mean "talos-stacks:cluster"?'
     ]
-    edit(checkout, "talos-stacks:clutser", "talos-stacks:proxmoxApiToken")
+    edit(checkout, "talos-stacks:clutser: x", "talos-stacks:proxmoxApiToken: { secure: v1:a:b }")
     code, _, err = run("check")
     assert code == 0, "only a warning, because a key may be set before the patch that uses it"
     assert err.endswith("talos-stacks:proxmoxApiToken: is not used; remove it\n")

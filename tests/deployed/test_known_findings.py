@@ -4,10 +4,11 @@ import json
 
 import pytest
 
-from talos_stacks.deployed.known_findings import KnownFindings, split_findings
+from talos_stacks.deployed.known_findings import KnownFindings
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.checks import SCOPES
+from talos_stacks.machineconfig.checks.new_findings import split_findings
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import KNOWN_FINDINGS

@@ -31,7 +31,6 @@ from talos_stacks.pulumi_cli.tools.release import PLATFORMS, asset_url, current_
 from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host, is_mirror
 
 PINS_FOLDER = Path(__file__).parent
-_RECORD_COMMAND = "talos-stacks pulumi plugin install"
 _TIMEOUT = 15.0
 """How many seconds a download may stall."""
 
@@ -160,7 +159,7 @@ def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], No
     if expected is None and is_mirror(host):
         return (
             f"no checksum is known for it, so the mirror in {DOWNLOADS_VARIABLE} is not used; run"
-            f" `{_RECORD_COMMAND}` in the project without that variable, and commit {RECORD}"
+            f" `talos-stacks pulumi plugin install` in the project without that variable, and commit {RECORD}"
         )
     report(f"==> downloading {name}, once")
     with tempfile.TemporaryDirectory() as folder:
