@@ -1,9 +1,10 @@
 """Find the keys of the stack's snapshots before the program has registered its machine secrets."""
 
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, OwnKeys
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import from_properties
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 from .plan import Plan
 
@@ -16,4 +17,4 @@ def snapshot_keys(plan: Plan, state: StateIndex, corrected: Bundle | None = None
         etcd_ca = corrected.etcd
     elif stored := secrets.output("machineSecrets") if secrets else None:
         etcd_ca = from_properties(stored).etcd
-    return OwnKeys(etcd_ca, plan.config.get(IDENTITY) or "")
+    return OwnKeys(etcd_ca, plan.config.get(SNAPSHOT_IDENTITY_KEY) or "")

@@ -8,14 +8,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 PLACEHOLDER = "mocked-secret"
-_PARSED_SECRETS = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, IDENTITY)
+_PARSED_SECRETS = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY)
 """Validation would reject the placeholder for these, and nothing needs them under mocks."""
 
 

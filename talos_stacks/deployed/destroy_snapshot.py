@@ -12,11 +12,12 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.names import snapshot_name
 from talos_stacks.lifecycle.snapshots.precaution import Precaution
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, OwnKeys, SnapshotTarget, default_storage
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget, default_storage
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack, project_folder
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 _MANUAL = "docs/reference/recovery.md#create-a-cluster-from-a-snapshot"
 
@@ -44,7 +45,7 @@ class DestroySnapshot:
         if not has_cluster or (topology and topology.backup is False):
             return None
         secrets, folder = DeployedSecrets.of(resources.cluster), project_folder(stack.folder)
-        stored = stack.config("--show-secrets").get(f"{PROJECT}:{IDENTITY}", {}).get("value", "")
+        stored = stack.config("--show-secrets").get(f"{PROJECT}:{SNAPSHOT_IDENTITY_KEY}", {}).get("value", "")
         own = OwnKeys(secrets.bundle.etcd, stored)
         if topology:
             return cls(stack, SnapshotTarget.of(topology, folder, own), control_planes, secrets)

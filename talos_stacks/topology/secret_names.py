@@ -5,6 +5,7 @@ from talos_stacks.topology.platforms.bare_metal.bmc import Bmc
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 SNAPSHOT_IDENTITY_KEY = "snapshotIdentity"
+"""The age identity that opens snapshots beside the derived one."""
 RECOVERED_SECRETS_KEY = "recoveredSecrets"
 """The running cluster's secrets.yaml. While it is set, every update is an import."""
 BOOTSTRAP_TOKEN_KEY = "bootstrapToken"  # noqa: S105 - a config key

@@ -10,7 +10,7 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.main import main
 from talos_stacks.cli.project import stackfile
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 from tests.cli.support import ROOT
 
 pytestmark = pytest.mark.slow
@@ -29,7 +29,7 @@ def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
         file.write(f"    backup: {{ recipients: [{second_recipient}, {keys.recipient_of(old)}], to: backups }}\n")
     stack = stackfile.read("lab", tmp_path)
     backend.create_stack(stack)
-    backend.set_secret(stack, IDENTITY, old)
+    backend.set_secret(stack, SNAPSHOT_IDENTITY_KEY, old)
     monkeypatch.setenv("LAB_STACK", "lab")
 
     assert main(["etcd", "key", "--rotate", "--stack", "lab", "--project", str(tmp_path)]) == 0
@@ -40,6 +40,6 @@ def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     assert new != keys.recipient_of(old)
     assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [second_recipient, new]
     assert "AGE-SECRET-KEY" not in out + err + stack.path.read_text()
-    identities = keys.identities(backend.secret_config(stack)[IDENTITY])
+    identities = keys.identities(backend.secret_config(stack)[SNAPSHOT_IDENTITY_KEY])
     for recipient in keys.recipients([new, keys.recipient_of(old)]):
         assert pyrage.decrypt(pyrage.encrypt(b"snapshot", [recipient]), identities) == b"snapshot"

@@ -4,14 +4,15 @@ from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.deployed.running_configs import fetch_configs
 from talos_stacks.cli.errors import CliError
 from talos_stacks.lifecycle.snapshots.precaution import Precaution
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, OwnKeys, SnapshotTarget
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 
 def own_keys(context: ClusterContext) -> OwnKeys:
     """Read the keys from the state. Without one, only the role os:admin can read the etcd CA from a node."""
     if context.state:
-        return OwnKeys(context.state.bundle.etcd, context.state.config.get(IDENTITY, ""))
+        return OwnKeys(context.state.bundle.etcd, context.state.config.get(SNAPSHOT_IDENTITY_KEY, ""))
     for answer in fetch_configs(context.topology.controlplanes, context.credentials):
         if answer.text:
             ca = parse_configuration(answer.text).key_pair("cluster", "etcd", "ca")

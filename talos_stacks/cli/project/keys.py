@@ -6,7 +6,6 @@ from dataclasses import replace
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
 from talos_stacks.findings import NOTHING, Finding, nearest, secret_placeholder
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
@@ -16,6 +15,7 @@ from talos_stacks.pulumi_cli.passphrase import empty_passphrase, given_passphras
 from talos_stacks.restricted_secrets import program_credentials
 from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 from talos_stacks.topology.stackfile import KEYS, PARTS
 
 _UNUSED = "is not used"
@@ -68,7 +68,7 @@ def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]
     """Yield each unused key, with the known key that it may be a typo of."""
     known = {*PARTS, *(SECRETS if "foundation" in file.config else ())}
     if plan:
-        known |= {IDENTITY, RECOVERED_SECRETS_KEY, *plan.secrets, *platform_secrets(plan.topology)}
+        known |= {SNAPSHOT_IDENTITY_KEY, RECOVERED_SECRETS_KEY, *plan.secrets, *platform_secrets(plan.topology)}
         known |= {MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} if plan.topology.secrets.import_from is not None else set()
     for key in file.config if plan is None or plan.is_complete else ():
         if key not in known and ":" not in key:

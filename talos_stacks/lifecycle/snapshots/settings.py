@@ -14,8 +14,6 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import KeyPair
 from talos_stacks.topology import Topology
 
-IDENTITY = "snapshotIdentity"
-"""The secret stack configuration key that holds a further age identity for snapshots."""
 DEFAULT_FOLDER = "backups"
 """The folder in the project that has a folder for each stack without ``backup.to``."""
 
@@ -27,7 +25,7 @@ class OwnKeys:
     etcd_ca: KeyPair | None = None
     """The source of the key that needs no setting. No rotation changes this CA, and no worker has it."""
     stored: str = ""
-    """The value of ``IDENTITY``, with the newest identity first."""
+    """The value of ``SNAPSHOT_IDENTITY_KEY``, with the newest identity first."""
 
     @property
     def identity(self) -> str:

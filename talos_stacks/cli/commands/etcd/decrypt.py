@@ -17,11 +17,12 @@ from talos_stacks.deployed.kept_secrets import read_kept_secrets
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import MissingKeyError
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, OwnKeys, storage_for
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.topology import Topology
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 _ABOUT = """Fetch a snapshot, decrypt it with the stack's own key, verify its hash, and write it to a new file
 that only you can read. The file contains every Secret of the cluster, so delete it when you are done.
@@ -71,7 +72,7 @@ def _own_identities(stack: StackFile, topology: Topology, beside: SnapshotStorag
     """Yield the stack's identities, and then those of its destroyed clusters, whose secrets are beside the snapshot."""
     config = backend.secret_config(stack)
     source = secrets_source(topology, stack.folder, config)
-    yield OwnKeys(source.etcd_ca if source else None, config.get(IDENTITY, "")).identity
+    yield OwnKeys(source.etcd_ca if source else None, config.get(SNAPSHOT_IDENTITY_KEY, "")).identity
     if deployed := state.read_if_available(stack):
         yield OwnKeys(deployed.bundle.etcd).identity
     for bundle in read_kept_secrets(pulumi.pulumi_stack(stack), beside):

@@ -7,14 +7,14 @@ from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.project import is_simulated
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 _ABOUT = f"""Create a further age key for a stack's snapshots, and print its public half, the recipient. Unlike the
 key that every stack derives from its machine secrets, this one works without the Pulumi state. For a job that takes
 snapshots without the stack's secrets, add the recipient to `backup.recipients` in the stack file.
 
-The private half, the identity, is stored encrypted in the stack file as the secret {IDENTITY}. If the key
+The private half, the identity, is stored encrypted in the stack file as the secret {SNAPSHOT_IDENTITY_KEY}. If the key
 exists, its recipient is printed again.
 
 --rotate replaces the recipient with a new one, and keeps the old identity for older snapshots.
@@ -22,7 +22,7 @@ Consider a second recipient whose identity is stored elsewhere, in case the pass
 _EPILOG = f"""examples:
   talos-stacks etcd key --stack prod
   talos-stacks etcd key --stack prod --rotate
-  talos-stacks pulumi config get {IDENTITY} --stack prod  # print the identity, to keep a copy"""
+  talos-stacks pulumi config get {SNAPSHOT_IDENTITY_KEY} --stack prod  # print the identity, to keep a copy"""
 
 
 def add(parsers: Parsers) -> None:
@@ -41,12 +41,14 @@ def run(options: argparse.Namespace) -> int:
     stack = selected_stack(options)
     backup = load_topology(stack).backup if options.rotate else None
     recipients = backup.recipients if backup else ()
-    identities_text = backend.secret_config(stack).get(IDENTITY, "")
+    identities_text = backend.secret_config(stack).get(SNAPSHOT_IDENTITY_KEY, "")
     if options.rotate or not identities_text:
         identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
-        backend.set_secret(stack, IDENTITY, identities_text)  # first, so that no snapshot is encrypted to a lost key
+        backend.set_secret(
+            stack, SNAPSHOT_IDENTITY_KEY, identities_text
+        )  # first, so that no snapshot is encrypted to a lost key
         next_step = labs.ONLY_IN_LAB if is_simulated() else f"commit {stack.path.name}"
-        print_progress(f"stored {IDENTITY} as a secret of stack {stack.name}; {next_step}")
+        print_progress(f"stored {SNAPSHOT_IDENTITY_KEY} as a secret of stack {stack.name}; {next_step}")
     recipient, *older = (keys.recipient_of(str(identity)) for identity in keys.identities(identities_text))
     for index, configured in enumerate(recipients):
         if options.rotate and configured in older:
