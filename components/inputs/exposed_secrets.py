@@ -1,49 +1,70 @@
 """Stop an update that would give the readers of the repository a secret, unless that is deployed already."""
 
-from base64 import b64encode
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 
 import pulumi
 
+from talos_stacks.deployed.known_secrets import DeployedValues
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.pulumi_cli.passphrase import empty_passphrase
-from talos_stacks.pulumi_state import Resource
-from talos_stacks.topology import Topology
+from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.restricted_secrets import program_credentials
+from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.stackfile.values import short_key
 from talos_stacks.utilities.trees import walk
 
-from .plan import read_stack_file, validation_error
+from ..runtime.lost_state import is_rebuilding
+from .plan import Plan, read_stack_file, validation_error
 from .project_folder import project_folder
 
 
-def check_exposed_secrets(
-    config: pulumi.Config,
-    names: Iterable[str],
-    resources: Sequence[Resource],
-    *,
-    is_deployed: bool,
-    topology: Topology | None = None,
-) -> None:
-    """Raise ``pulumi.RunError`` for an empty passphrase, a private key in Git, or one of ``names`` in plaintext."""
-    stack, project = pulumi.get_stack(), project_folder()
+def check_cluster_secrets(plan: Plan, state: DeployedState, resources: Sequence[Resource]) -> None:
+    """Raise ``pulumi.RunError`` for an empty passphrase, a plaintext secret, or a private key in Git."""
+    topology = plan.topology
+    lookups = dict.fromkeys(plan.secrets, DeployedValues(plan, state, StateIndex(resources)).has_value)
+    lookups |= dict.fromkeys(program_credentials(topology), partial(_is_in_state, resources))
+    if is_rebuilding(plan.config):  # The cluster runs, but no state says with which values.
+        lookups = {}
+    is_deployed = bool(state.nodes) or is_rebuilding(plan.config)
+    found = _find_in_stack_file(plan.config, lookups, is_deployed=is_deployed)
+    found += ((finding, is_deployed) for finding in keys_in_git(project_folder(), topology.secrets.import_from))
+    _report((finding, is_known) for finding, is_known in found if not is_waived(topology, finding))
+
+
+def check_foundation_secrets(config: pulumi.Config, resources: Sequence[Resource], *, is_deployed: bool) -> None:
+    """Raise ``pulumi.RunError`` for an empty passphrase or a plaintext secret."""
+    lookups = dict.fromkeys(SECRETS, partial(_is_in_state, resources))
+    _report(_find_in_stack_file(config, lookups, is_deployed=is_deployed))
+
+
+def _find_in_stack_file(
+    config: pulumi.Config, lookups: Mapping[str, Callable[[str], bool]], *, is_deployed: bool
+) -> list[tuple[Finding, bool]]:
+    """Return each finding with whether it is deployed. ``lookups`` can tell that from the value of a secret."""
+    stack = pulumi.get_stack()
     stored = file.config if (file := read_stack_file()) else {}
+    by_key = {short_key(config.full_key(name)): lookup for name, lookup in lookups.items()}
     found = [
-        (finding, is_deployed and _is_in_state(str(stored[name]), resources))
-        for name, finding in plaintext_secrets(stack, stored, map(short_key, map(config.full_key, names))).items()
+        (finding, is_deployed and (key not in by_key or by_key[key](str(stored[key]))))
+        for key, finding in plaintext_secrets(stack, stored, by_key).items()
     ]
-    found += ((finding, is_deployed) for finding in empty_passphrase(stack, project))
-    if topology:
-        found += ((finding, is_deployed) for finding in keys_in_git(project, topology.secrets.import_from))
-        found = [(finding, is_known) for finding, is_known in found if not is_waived(topology, finding)]
+    return found + [(finding, is_deployed) for finding in empty_passphrase(stack, project_folder())]
+
+
+def _report(found: Iterable[tuple[Finding, bool]]) -> None:
+    found = list(found)
     if errors := [finding for finding, is_known in found if not is_known]:
         raise validation_error(errors)
     for finding, _ in found:
         pulumi.log.warn(str(finding))
 
 
-def _is_in_state(value: str, resources: Sequence[Resource]) -> bool:
-    """A value of several lines is indented in a machine config, and one in a Kubernetes Secret is encoded."""
-    spellings = max(value.split(), key=len, default=""), b64encode(value.encode()).decode()
-    texts = (text for _, text in walk(list(resources)) if isinstance(text, str))
-    return any(spelling in text for text in texts for spelling in spellings)
+def _is_in_state(resources: Sequence[Resource], credential: str) -> bool:
+    """Search for the longest part that is spelled the same in JSON, in YAML and in a secrets.yaml."""
+    part = max(re.findall(r"[\w+/=.-]+", credential, re.ASCII), key=len, default="")
+    return any(isinstance(text, str) and part in text for _, text in walk(list(resources)))

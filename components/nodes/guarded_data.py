@@ -1,7 +1,8 @@
 """Reject a stack file that would erase a VM or a volume that the user has not named (ADR 61).
 
-`retire: true` names a node or a volume. `talos-stacks replace`, ``--replace`` and a taint name a node's VM. Any other
-change that costs a disk may be a mistake, such as a line that a merge has lost, or a new default for all nodes.
+`retire: true` names a node or a volume. `talos-stacks replace`, ``--replace`` and a taint name a node's VM, and so does
+a key in its own entry if it has no data disk. Any other change that costs a disk may be a mistake, such as a line that
+a merge has lost, or a new default for all nodes.
 """
 
 import shlex
@@ -14,6 +15,7 @@ from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, token
 from talos_stacks.pulumi_state.erasures import has_storage
 from talos_stacks.pulumi_state.volumes import current_volumes, is_attached, platform_name
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.introspection import fields_of
 from talos_stacks.topology.platforms import PLATFORMS
 
 from ..runtime.messages import removal_suffix
@@ -80,7 +82,13 @@ class GuardedData:
     def _check_machines(self) -> Iterator[Finding]:
         causes = self._module.replaced_nodes(self._topology, self._entries)
         guarded = {item.name: item for item in self.resources if item.is_machine}
-        machines = [guarded[name] for name in causes if name in guarded]
+        with_data = {item.node_name for item in self.resources if item.is_volume}
+        with_data.update(self._module.nodes_with_data_disks(self._entries))
+        machines = [
+            guarded[name]
+            for name, (key, _) in causes.items()
+            if name in guarded and (name in with_data or self._is_default_for_all(name, key))
+        ]
         for machine in machines:
             name = machine.name
             key, value = causes[name]
@@ -95,6 +103,12 @@ class GuardedData:
                 f"{'has changed, which ' if value is NOTHING else ''}would replace the VM of {name}, and erase {disks}",
                 f"undo that change; to erase the node, {command}{removal_suffix(self._topology, name)} ({_MANUAL})",
             )
+
+    def _is_default_for_all(self, name: str, key: str) -> bool:
+        """Return whether a node takes a key from ``platform``, or would if that had it."""
+        node = self._topology.node(name)
+        own_keys = {type(node).model_fields[field].alias for field in node.model_fields_set if getattr(node, field)}
+        return key in fields_of(type(self._topology.platform)) and key not in own_keys
 
     def _check_volumes(self, node: Node) -> Iterator[Finding]:
         volumes = [item for item in self.resources if item.is_volume and item.node_name == node.name]

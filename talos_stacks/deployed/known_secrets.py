@@ -1,6 +1,8 @@
 """Look up the secrets of a patch in what is deployed. A new value in an old place is a new leak."""
 
 import json
+import re
+from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -15,6 +17,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder, with_markers
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.pulumi_state import StateIndex, reveal, tokens
+from talos_stacks.utilities.masking import MIN_LENGTH
 
 
 @dataclass(frozen=True)
@@ -37,6 +40,17 @@ class DeployedValues:
             if (entry.path, part.patch.line(entry.line)) == (location.path, location.line)
         )
         return all(self._has(line) for text in texts for line in _secret_lines(text))
+
+    def has_value(self, value: str) -> bool:
+        """Return whether the value of a stack secret is deployed, as it is or in base64."""
+        spellings = _lines_of(value), [b64encode(value.encode()).decode()]
+        return any(all(map(self._has_text, lines)) for lines in spellings)
+
+    def _has_text(self, text: str) -> bool:
+        """A secret can be a part of a line, as in a URL. A short one must then follow a key, unlike any word."""
+        before = "" if len(text) >= MIN_LENGTH else r"(?:=|: )[\"']?"
+        embedded = re.compile(rf"{before}{re.escape(text)}(?!\w)")
+        return text in self._lines or any(embedded.search(line) for line in self._lines if text in line)
 
     def _has(self, line: str) -> bool:
         if not has_placeholder(line):

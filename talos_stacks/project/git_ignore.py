@@ -42,7 +42,7 @@ def tracks_any(folder: Path, pattern: str) -> bool:
 
 
 def files_git_would_commit(project: Path, source: Path | None) -> Iterator[tuple[str, bool]]:
-    """Yield the new files in a project's top two levels, and all files of ``source``, each with whether it is tracked.
+    """Yield the files in a project's top two levels, and all files of ``source``, each with whether it is tracked.
 
     A file that is ignored, or that a filter such as git-crypt encrypts, is left out. A project with a ``.gitignore``
     is judged as if ``git init`` had run.
@@ -58,11 +58,12 @@ def files_git_would_commit(project: Path, source: Path | None) -> Iterator[tuple
             output = _output(project, *git, "ls-files", "-z", "--exclude-standard", *arguments) or b""
             return [os.fsdecode(name) for name in output.split(b"\0") if name]
 
-        new = listed("--others", "--", ":(glob,attr:!filter)*", ":(glob,attr:!filter)*/*")
-        of_source = ("--", f":(literal,attr:!filter){os.path.relpath(source, project)}") if source else ()
-        tracked = listed("--cached", *of_source) if source else []
-        new += listed("--others", *of_source) if source else []
-    yield from {**dict.fromkeys(new, False), **dict.fromkeys(tracked, True)}.items()
+        paths = [":(glob,attr:!filter)*", ":(glob,attr:!filter)*/*"]
+        top = _output(project, *git, "rev-parse", "--show-toplevel") or b""
+        if source and source.resolve().is_relative_to(os.fsdecode(top.strip())):  # Git rejects any other path.
+            paths.append(f":(literal,attr:!filter){os.path.relpath(source, project)}")
+        yield from ((name, False) for name in listed("--others", "--", *paths))
+        yield from ((name, True) for name in listed("--cached", "--", *paths))
 
 
 def ignore_folder(folder: Path) -> None:

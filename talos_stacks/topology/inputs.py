@@ -899,7 +899,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     host: str | None = None
     """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] | None = None
-    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). A change needs `talos-stacks replace`."""
+    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
     cpu: str | None = None
     """The VM's CPU type. Defaults to `platform.cpu`."""
     scsi_controller: Literal["virtio-scsi-single", "virtio-scsi-pci"] | None = field(

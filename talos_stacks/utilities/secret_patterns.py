@@ -21,6 +21,7 @@ SWITCHES = frozenset(("true", "false", "1", "0", "yes", "no", "on", "off", "enab
 """Lowercase texts that only turn something on or off. No credential is one of them, whatever its source was."""
 
 _AGE_IDENTITY = "AGE-SECRET-KEY-"
+AGE_IDENTITY = re.compile(rf"{_AGE_IDENTITY}1[0-9A-Z]{{58}}")
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 _DIGEST = re.compile(r"\b[0-9a-f]{32,}\b")
 _ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")

@@ -3,14 +3,16 @@
 import subprocess
 from base64 import b64encode
 from functools import cache
+from unittest.mock import Mock
 
 import pulumi
 import pytest
 import yaml
-from talos_stacks.components.inputs.exposed_secrets import check_exposed_secrets
+from talos_stacks.components.inputs.exposed_secrets import check_cluster_secrets
 
 from talos_stacks import Cluster, ClusterArgs, Foundation, load_stack
-from talos_stacks.exposed_secrets import keys_in_git
+from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.lifecycle.snapshots.keys import new_identity
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
@@ -66,7 +68,7 @@ def warnings(monkeypatch):
 
 
 def preview(project, *, login=None, cluster=STACK, state=None, **top):
-    """Preview a new cluster, or with ``state``, only check one that is deployed."""
+    """Preview a new cluster, or only check one whose deployed config is ``state``."""
     config = {"talos-stacks:cluster": cluster, "talos-stacks:login": login or {"secure": "v1:a:b"}}
     (project / "Pulumi.two.yaml").write_text(yaml.safe_dump({"config": config, **top}))
 
@@ -75,8 +77,7 @@ def preview(project, *, login=None, cluster=STACK, state=None, **top):
         if state is None:
             Cluster("two", args)
         else:
-            plan = args.validate()
-            check_exposed_secrets(plan.config, plan.secrets, state, is_deployed=True, topology=plan.topology)
+            check_cluster_secrets(args.validate(), Mock(nodes={"cp-1": Mock(text=state)}), [])
 
     run_program(program, stack="two", preview=True, secrets={"talos-stacks:login": LOGIN})
 
@@ -89,13 +90,21 @@ def test_plaintext_secret_is_rejected_without_being_shown(project):
     assert LOGIN not in str(error.value)
 
 
-@pytest.mark.parametrize("stored", [f"password: {LOGIN}\n", b64encode(LOGIN.encode()).decode()])
-def test_deployed_plaintext_value_passes_but_a_new_one_does_not(project, warnings, stored):
-    state = [{"inputs": {"config": stored}}]
-    preview(project, login=LOGIN, state=state)
+@pytest.mark.parametrize(
+    ("login", "stored"),
+    [
+        (LOGIN, f"https://robot:{LOGIN}@registry.example.net"),
+        (LOGIN, b64encode(LOGIN.encode()).decode()),
+        ('it\'s "a\\b" #1', 'it\'s "a\\b" #1'),
+        ("short", "PASSWORD=short"),
+    ],
+)
+def test_deployed_plaintext_value_passes_but_a_new_one_does_not(project, warnings, login, stored):
+    state = yaml.safe_dump({"password": stored, "role": "os:admin"})
+    preview(project, login=login, state=state)
     assert "has the secret login in plaintext" in warnings[-1]
     with pytest.raises(pulumi.RunError, match="has the secret login in plaintext"):
-        preview(project, login="canary-rotated", state=state)
+        preview(project, login="admin", state=state)
 
 
 @pytest.mark.parametrize("source", ["variable", "file", "prompt"])
@@ -106,7 +115,7 @@ def test_empty_passphrase_stops_only_a_new_cluster(project, warnings, monkeypatc
         monkeypatch.setenv(name, value)
     with pytest.raises(pulumi.RunError, match=r"two.yaml: the passphrase is empty.*change-secrets-provider"):
         preview(project, encryptionsalt=salt(""))
-    preview(project, state=[], encryptionsalt=salt(""))
+    preview(project, state="", encryptionsalt=salt(""))
     assert "change-secrets-provider" in warnings[-1]
 
 
@@ -124,8 +133,8 @@ def test_imported_secrets_that_git_would_commit_stop_the_first_update(project):
     git(project, "init")
     with pytest.raises(pulumi.RunError, match=r"a/b/corp.yaml: has a private key.*\.gitignore"):
         preview(project, cluster=cluster)
-    preview(project, cluster=cluster, state=[])
-    preview(project, cluster=cluster | {"waivers": [{"check": "key-in-git", "reason": "a test"}]}, state=[])
+    preview(project, cluster=cluster, state="")
+    preview(project, cluster=cluster | {"waivers": [{"check": "key-in-git", "reason": "a test"}]}, state="")
 
 
 @pytest.mark.parametrize("is_repository", [True, False])
@@ -138,9 +147,25 @@ def test_keys_are_found_under_any_name_until_git_ignores_them(tmp_path, is_repos
     if is_repository:
         git(tmp_path, "init")
     assert {key.value for key in keys_in_git(tmp_path, "corp")} == {"corp/ca.key", "corp/etcd/ca.key", "old secrets"}
+    if is_repository:
+        git(tmp_path, "add", "old secrets")
+        assert "old secrets" in {key.value for key in keys_in_git(tmp_path, None)}
+        git(tmp_path, "rm", "--cached", "old secrets")
     (tmp_path / ".gitignore").write_text("/corp/\nold*\n")
     assert list(keys_in_git(tmp_path, "corp")) == []
     assert (tmp_path / ".git").exists() == is_repository
+
+
+def test_age_identity_is_a_key_but_a_header_in_a_manual_is_none(tmp_path):
+    git(tmp_path, "init")
+    (tmp_path / "key.txt").write_text(new_identity())
+    (tmp_path / "README.md").write_text("It starts with -----BEGIN RSA PRIVATE KEY----- or AGE-SECRET-KEY-1.")
+    assert [key.value for key in keys_in_git(tmp_path, "../outside")] == ["key.txt"]
+
+
+def test_any_text_that_is_named_like_a_secret_counts():
+    config = {"proxmoxve:apiToken": "a", "dbPassword": {"secure": "v1:a:b"}, "useToken": "true", "tokenFile": "a"}
+    assert list(plaintext_secrets("two", config, ())) == ["proxmoxve:apiToken"]
 
 
 def test_tracked_key_is_found_although_it_is_ignored_unless_a_filter_encrypts_it(tmp_path):

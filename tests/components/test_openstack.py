@@ -20,6 +20,7 @@ from tests.versions import TALOS
 pytestmark = pytest.mark.slow
 
 SECRETS = {"openstackSecret": "not-to-be-shown"}
+OPEN = [{"check": "open-security-groups", "reason": "a test"}]
 Resources = Mapping[tuple[str, str], Mapping[str, Any]]
 PROVIDER_VARIABLES = [
     "OS_CLOUD",
@@ -130,6 +131,7 @@ def test_dual_stack_server_has_address_in_each_subnet() -> None:
 def test_existing_network_can_have_ipv6_subnet() -> None:
     def edit(raw: Any) -> None:
         raw["platform"]["network"] = {"id": EXISTING_ID, "subnet": REUSED_ID, "ipv6Subnet": POOL_ID}
+        raw["waivers"] = OPEN
         del raw["platform"]["externalNetwork"]
 
     port = of_kind(registered(valid("openstack-dual-stack", edit), secrets=SECRETS), "Port")["worker-01"]
@@ -234,7 +236,7 @@ def with_kubeadm(raw: Any) -> None:
     old = [{"name": f"old-{role}", "role": role, "address": address} for role, address in addresses.items()]
     old.append({"name": "master-2", "role": "controlplane", "address": "10.20.0.51", "server": EXISTING_ID})
     raw |= {"kubeadm": {"nodes": old}, "secrets": {"importFrom": "machineSecrets"}}
-    raw["backup"] = valid("kubeadm")["backup"]
+    raw["waivers"] = OPEN
     raw["endpoint"] = "https://k8s.example.net:6443"
     raw["platform"] |= {"network": {"id": EXISTING_ID, "subnet": REUSED_ID}, "loadBalancerPool": POOL_ID}
     del raw["platform"]["externalNetwork"], raw["network"]["vip"]
@@ -269,6 +271,7 @@ def test_address_is_reused_only_after_kubeadm_node_removal() -> None:
 def test_existing_vip_port_is_reused() -> None:
     def with_a_port(raw: Any) -> None:
         raw["platform"] |= {"vipPort": REUSED_ID, "floatingAddress": "203.0.113.10"}
+        raw["waivers"] = OPEN
 
     resources = registered(valid("openstack", with_a_port), secrets=SECRETS)
     assert (

@@ -84,6 +84,8 @@ def test_clone_has_nothing_but_the_dependencies(clone):
 def test_small_stack_is_created_changed_and_destroyed(clone, tmp_path):
     lab = Rehearsal(tmp_path)
     lab.topology = small_cluster("proxmox")
+    for vm_id, node in enumerate(lab.topology["nodes"], 901):  # the example homelab has the default IDs
+        node["vmId"] = vm_id
     lab.save()
     shutil.copy(lab.project / "Pulumi.lab.yaml", clone.folder / "Pulumi.small.yaml")
     with clone.on_machines_of(lab):

@@ -6,6 +6,7 @@ import textwrap
 import pytest
 import yaml
 
+from talos_stacks.machineconfig.checks.secret_values import check_secret_values
 from talos_stacks.machineconfig.placeholder import placeholder, resolve_patch_secrets, substitute_in_manifest
 from tests.machineconfig.awkward_texts import AWKWARD_TEXTS
 from tests.machineconfig.stacks import check_patches, rendered, stack, write
@@ -87,3 +88,10 @@ def test_leftover_marker_is_an_error(text, count, tmp_path):
     write(tmp_path, {"controlplane/80-a.yaml": text})
     findings = check_patches(stack(), {"cp1": rendered(stack(), "cp1", tmp_path)})
     assert [one.value for one in findings if one.check == "secret-marker"] == ["<secret a>"] * count
+
+
+def test_marker_in_the_value_of_a_secret_is_text(tmp_path):
+    write(tmp_path, {"controlplane/80-a.yaml.j2": "machine: {env: {A: {{ secret('a') | flow }} }}"})
+    patches = [resolve_patch_secrets(patch, {"a": "x <secret b>"}) for patch in rendered(stack(), "cp1", tmp_path)]
+    assert "x <secret b>" in "".join(patch.text for patch in patches)
+    assert check_secret_values(stack(), {"cp1": patches}, "fails") == []

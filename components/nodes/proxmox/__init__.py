@@ -6,7 +6,7 @@ from talos_stacks.topology.platforms.proxmox import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes
-from .deployed import replaced_nodes
+from .deployed import nodes_with_data_disks, replaced_nodes
 from .networks import rewires
 from .node import Node
 from .outage import find_outage
@@ -32,6 +32,7 @@ class Proxmox(PlatformModule):
     rewires = staticmethod(rewires)
     environment = staticmethod(environment)
     check_changes = staticmethod(check_changes)
+    nodes_with_data_disks = staticmethod(nodes_with_data_disks)
     replaced_nodes = staticmethod(replaced_nodes)
     find_outage = staticmethod(find_outage)
     identify = staticmethod(Platform.identify)

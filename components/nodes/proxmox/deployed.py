@@ -6,10 +6,12 @@ from typing import Any
 
 from talos_stacks.deployed.vm_identity import VmIdentity
 from talos_stacks.machinery.values import get
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology import ProxmoxNode, Topology
+from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL
 
 from ..base import ChangedKey
+from .detached import DETACHED_DISKS
 from .disk_tags import owned_disks
 from .provider import vm_of
 
@@ -92,6 +94,13 @@ def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:
             identity = VmIdentity.of(vm, index)
             vms[name] = DeployedVm(vm.inputs, vm.outputs, vm.replacement_trigger, identity.uuid, identity.pools)
     return vms
+
+
+def nodes_with_data_disks(state: Sequence[Resource]) -> set[str]:
+    """Return the names of the nodes whose VMs have the disk of a volume, attached or not."""
+    detached = StateIndex(state).outputs(tokens.PROXMOX_PLATFORM).get(DETACHED_DISKS) or {}
+    disks = {name: vm.devices("disks")[1:] for name, vm in deployed_vms(state).items()}
+    return {*detached, *(name for name in disks if any(disk.get("serial") != EPHEMERAL for disk in disks[name]))}
 
 
 def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> dict[str, ChangedKey]:

@@ -18,7 +18,7 @@ from talos_stacks.clients.object_store import (
     with_proxy_rules,
 )
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.project.git_ignore import ignore_folder
+from talos_stacks.project.git_ignore import ignore_folder, keep_out_of_git
 from talos_stacks.utilities.pipeline import is_pipeline
 
 if TYPE_CHECKING:
@@ -55,6 +55,8 @@ class SnapshotStorage:
             if self.is_default:
                 self._create_private_folder()
             with _translate_errors(self.to, "write"), _write_atomically(self.base / self.to, name) as file:
+                if not self.is_default and name.endswith(".yaml"):  # A project ignores only the snapshots themselves.
+                    keep_out_of_git(self.base / self.to / name)
                 yield file
             return
         with tempfile.TemporaryFile() as file:

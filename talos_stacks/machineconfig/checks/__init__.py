@@ -163,7 +163,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
     Check("host-name", machine.check_hostname),
     Check("host-name-auto", machine.check_hostname_auto),
     Check("installer", machine.check_installer_image),
-    Check("secret-marker", secrets.check_secret_markers),
+    Check(secrets.MARKER, secrets.check_secret_markers),
     Check("machine-secrets", secrets.check_machine_secrets, per_patch=True),
     Check("kernel-arguments", machine.check_kernel_arguments),
     Check("worker-label", machine.check_worker_labels, per_patch=True),

@@ -20,7 +20,7 @@ from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, document_paths_of
 from talos_stacks.releases.talos_features import uses_documents
 
-IN_PLAINTEXT = "secret-in-clear"
+IN_PLAINTEXT, MARKER = "secret-in-clear", "secret-marker"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
 

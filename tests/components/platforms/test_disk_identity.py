@@ -3,10 +3,12 @@
 import json
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import patch
 
 import pulumi
 import pytest
 
+from talos_stacks.pulumi_state import tokens
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
@@ -93,8 +95,10 @@ def test_other_changes_keep_the_disks_or_are_rejected(
     deployed: Deployment, volumes: Volumes, old_names: dict[str, str], tmp_path
 ) -> None:
     stack = deployed.copy(tmp_path)
+    configured = [entry for entry in stack.state.values() if tokens.BRING_UP in entry["urn"]]
     try:
-        stack.preview(cluster(stack.site.kind, volumes))
+        with patch.object(stack, "applied", configured):
+            stack.preview(cluster(stack.site.kind, volumes))
     except pulumi.RunError as error:
         assert WORKER in str(error) and "volume" in str(error)
     else:

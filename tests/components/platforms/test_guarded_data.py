@@ -105,9 +105,30 @@ def test_stack_file_replaces_a_vm_only_with_the_advised_command(running, kind, w
     assert stack.preview(cluster(kind)) == []
 
 
+def test_key_in_its_own_entry_names_a_vm_without_volumes_but_a_default_does_not(running):
+    bare = cluster("openstack", volumes=None, bootVolume=None)
+    stack = running("openstack", bare)
+    assert erased(stack.preview(cluster("openstack", volumes=None))) == {Step("replace", "Instance", WORKER)}
+    bare = cluster("openstack", volumes=None, bootVolume=None)
+    bare["platform"] |= {"bootVolume": {"size": 40}}
+    assert f"would replace the VM of {WORKER}" in error_of(stack.preview, bare)
+
+
+@pytest.mark.parametrize("is_detached", [False, True])
+def test_proxmox_vm_stays_guarded_if_its_volume_has_left_the_stack_file(running, is_detached):
+    stack = running("proxmox")
+    if is_detached:
+        applied, stack.applied = stack.applied, []
+        stack.up(cluster("proxmox", volumes=None))
+        stack.applied = applied
+    assert "erase all its disks" in error_of(stack.preview, cluster("proxmox", volumes=None, bios="seabios"))
+
+
 def test_naming_one_node_does_not_cover_another(running):
-    stack, topology = running("proxmox"), cluster("proxmox", bios="seabios")
-    topology["nodes"][0]["bios"] = "seabios"
+    deployed, topology = cluster("proxmox"), cluster("proxmox", bios="seabios")
+    deployed["nodes"][0] |= WITH_DATA["proxmox"]
+    topology["nodes"][0] |= WITH_DATA["proxmox"] | {"bios": "seabios"}
+    stack = running("proxmox", deployed)
     urns = re.findall(r"`--replace '(\S+)'`", error_of(stack.preview, topology))
     assert len(urns) == 2 and "VM of small-worker" not in error_of(stack.preview, topology, urns[1:])
 

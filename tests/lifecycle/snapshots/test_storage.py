@@ -12,6 +12,7 @@ from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from tests.lifecycle.snapshots.files import bucket
+from tests.projects import files_added_by_git
 
 LARGE = bytes(range(256)) * (12 << 12)  # large enough for a multipart upload
 
@@ -152,3 +153,10 @@ def test_transfers_have_time_for_a_slow_link() -> None:
     upload, download = put.call_args.args[0], get.call_args.args[0]
     assert upload.client_options["timeout"] == "5m" and "read_timeout" not in upload.client_options
     assert download.client_options["timeout"] == "1day" and download.retry_config["retry_timeout"] == timedelta(days=1)
+
+
+def test_git_ignores_the_machine_secrets_in_a_folder_of_the_project(tmp_path: Path) -> None:
+    files_added_by_git(tmp_path)
+    with SnapshotStorage("snapshots", tmp_path).writing("prod-1.secrets.yaml") as file:
+        file.write(b"encrypted")
+    assert files_added_by_git(tmp_path) - {"snapshots/.gitignore"} == set()

@@ -188,7 +188,7 @@ class ProxmoxNode(Node):
     host: AsciiName | None = None
     """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] = "ovmf"
-    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). A change needs `talos-stacks replace`."""
+    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
     cpu: Cpu | None = None
     """The VM's CPU type. Defaults to `platform.cpu`."""
     scsi_controller: ScsiController | None = None
