@@ -100,7 +100,7 @@ def test_error_of_an_imported_projects_tool_loses_the_machine_secrets(tmp_path, 
 def import_with_secret(folder, output):
     (folder / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
     (folder / "talos-stacks.json").write_text("{}")
-    options = argparse.Namespace(name="new", project=folder, out=None, output=output)
+    options = argparse.Namespace(name="new", project=folder, out=None, output=output, plaintext=[])
     machine = Machine("cp.yaml", parse_configuration(configurations(ExampleCluster())["cp-1"]))
     unused = Finding(Location("a.yaml"), f"has {SHORT}", "remove it")
     import_machines(options, [machine], SourceSecrets([("own", SHORT)]), [unused])

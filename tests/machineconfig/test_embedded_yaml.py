@@ -94,4 +94,4 @@ def test_marker_in_the_value_of_a_secret_is_text(tmp_path):
     write(tmp_path, {"controlplane/80-a.yaml.j2": "machine: {env: {A: {{ secret('a') | flow }} }}"})
     patches = [resolve_patch_secrets(patch, {"a": "x <secret b>"}) for patch in rendered(stack(), "cp1", tmp_path)]
     assert "x <secret b>" in "".join(patch.text for patch in patches)
-    assert check_secret_values(stack(), {"cp1": patches}, "fails") == []
+    assert "secret-marker" not in {one.check for one in check_secret_values(stack(), {"cp1": patches}, "fails")}
