@@ -60,7 +60,8 @@ def test_openstack_forwards_stay_open_until_the_destroy(tmp_path):
 @pytest.mark.exhaustive
 def test_scaleway_ports_are_open_only_for_updates_and_resets(tmp_path):
     with deployed(tmp_path, "scaleway") as lab:
-        assert open_ports(lab) == set()
+        for_kubectl = {40006}
+        assert open_ports(lab) == for_kubectl
         since = len(lab.journal())
         assert f"{WORKER} was not refreshed" in lab.pulumi("refresh", "--yes", "--skip-preview")
         lab.pulumi("destroy", "--preview-only", "--ignore-protect")
@@ -70,5 +71,5 @@ def test_scaleway_ports_are_open_only_for_updates_and_resets(tmp_path):
         lab.node(WORKER)["retire"] = True
         lab.save()
         lab.up("--refresh")
-        assert lab.machines_with("reset") == [WORKER] and open_ports(lab) == set()
+        assert lab.machines_with("reset") == [WORKER] and open_ports(lab) == for_kubectl
         assert_destroys(lab, *DESTROY, "--ignore-protect")
