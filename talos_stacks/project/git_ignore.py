@@ -92,7 +92,10 @@ def _succeeds(folder: Path, *arguments: str) -> bool:
 
 def _output(folder: Path, *arguments: str) -> bytes | None:
     """Run Git in a folder. Return None if it fails, as outside of a repository, or if it is not installed."""
+    # The program's environment has the stack's secrets.
+    variables = {name: value for name, value in os.environ.items() if not name.startswith("PULUMI_")}
+    command = ["git", *arguments]
     try:
-        return subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=True).stdout  # noqa: S603, S607
+        return subprocess.run(command, cwd=folder, env=variables, capture_output=True, check=True).stdout  # noqa: S603
     except (OSError, subprocess.CalledProcessError):
         return None

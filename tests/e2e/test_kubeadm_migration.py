@@ -54,7 +54,8 @@ def with_secret(migration: Rehearsal, _: Json) -> None:
     """The stack has a Secret, in a namespace that the kubeadm cluster lacks."""
     migration.topology["manifests"] = {"folders": ["own"]}
     secret = "{apiVersion: v1, kind: Secret, metadata: {name: key, namespace: keys}, stringData: {a: b}}"
-    migration.topology["waivers"].append({"check": "secret-in-clear", "reason": "the test needs a literal"})
+    waiver = {"check": "secret-in-clear", "reason": "the test needs a literal"}
+    migration.topology.setdefault("waivers", []).append(waiver)
     migration.patch("manifests/own/key.yaml", secret)
     migration.patch("manifests/own/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: keys}}")
 
