@@ -15,9 +15,6 @@ config:
       gateway: 10.20.0.1
       nameservers: [1.1.1.1, 8.8.8.8] # the router does not answer DNS queries
       vip: 10.20.0.5 # the Kubernetes API is at https://10.20.0.5:6443
-    firewall: # also the rules of the security groups
-      talosApi: [10.20.100.0/24] # the networks that you and your CI connect from
-      kubernetesApi: [10.20.100.0/24]
     images:
       default: { extensions: [siderolabs/qemu-guest-agent] }
     platform:

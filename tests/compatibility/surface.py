@@ -95,9 +95,6 @@ def urns():
         ]
         with patch.object(PreviousState, "resources", state):
             registered = requests(cluster, foundation=foundation, secrets=secrets, preview=True)
-            if stack == "openstack":  # Existing stacks may have no firewall.
-                unfiltered = cluster | {"firewall": None}
-                registered |= requests(unfiltered, secrets=secrets, preview=True)
             if cluster and cluster["platform"]["kind"] == "scaleway":  # Existing Instances keep this image.
                 cluster["platform"]["bootImage"] = "scaleway"
                 registered |= requests(cluster, foundation=foundation, secrets=secrets, preview=True)

@@ -72,6 +72,7 @@ EXISTING_NETWORK = small_cluster("openstack")["platform"] | {
     "externalNetwork": None,
     "network": {"id": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", "subnet": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c12"},
 }
+ON_EXISTING_NETWORK = {"kind": "openstack", "platform": EXISTING_NETWORK}
 CASES = {
     # The check: the stack's keys and patches without the mistake, and with it.
     "secret-in-clear": ({}, {"all": PASSWORD}),
@@ -103,7 +104,7 @@ CASES = {
     "anonymous-access": ({}, {"controlplane": ANONYMOUS}),
     "extension-waits": ({}, extensions("tailscale")),
     "longhorn-extensions": ({**LONGHORN, **extensions("iscsi-tools", "util-linux-tools")}, LONGHORN),
-    "open-security-groups": ({"kind": "openstack"}, {"kind": "openstack", "platform": EXISTING_NETWORK}),
+    "open-security-groups": ({**ON_EXISTING_NETWORK, "firewall": FIREWALL}, ON_EXISTING_NETWORK),
     "open-port-forwards": ({"kind": "scaleway", **FORWARDS, "firewall": FIREWALL}, {"kind": "scaleway", **FORWARDS}),
 }
 

@@ -41,6 +41,7 @@ def with_new_network():
     cluster["platform"] |= {"externalNetwork": PUBLIC, "loadBalancer": True, "floatingAddress": "203.0.113.177"}
     cluster["platform"] |= {"availabilityZone": "nova", "bootVolume": {"size": 40, "type": "__DEFAULT__"}}
     cluster["nodes"][1]["volumes"] = {"data": {"size": 100}}
+    cluster["waivers"] = [{"check": "open-security-groups", "reason": "a test"}]
     return cluster
 
 

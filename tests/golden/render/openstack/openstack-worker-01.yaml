@@ -28,34 +28,6 @@ nameservers:
   - address: 1.1.1.1
   - address: 8.8.8.8
 ---
-# patches/all/29-firewall.yaml.j2
-apiVersion: v1alpha1
-kind: NetworkDefaultActionConfig
-ingress: block
----
-apiVersion: v1alpha1
-kind: NetworkRuleConfig
-name: talos-api
-portSelector: { ports: [50000], protocol: tcp }
-ingress:
-  - subnet: 10.20.0.0/24
-  - subnet: 10.20.100.0/24
----
-apiVersion: v1alpha1
-kind: NetworkRuleConfig
-name: kubelet
-portSelector: { ports: [10250], protocol: tcp }
-ingress:
-  - subnet: 10.20.0.0/24
-  - subnet: 10.244.0.0/16
----
-apiVersion: v1alpha1
-kind: NetworkRuleConfig
-name: pod-network-vxlan
-portSelector: { ports: [4789], protocol: udp }
-ingress:
-  - subnet: 10.20.0.0/24
----
 # patches/all/30-cluster-network.yaml.j2
 apiVersion: v1alpha1
 kind: KubeNetworkConfig
