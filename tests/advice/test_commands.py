@@ -25,7 +25,7 @@ WITHOUT_CLUSTER = re.compile(
     r"|new|rehearse|render|update)"
 )
 """The commands that work on files or on labs."""
-WITHOUT_STACK = re.compile(r"talos-stacks (import|login|pulumi( help| login| new| stack (init|rm)| VALUE|$))")
+WITHOUT_STACK = re.compile(r"talos-stacks (import|login|pulumi( help| login| new| plugin| stack (init|rm)| VALUE|$))")
 """The commands that select no stack, or name it in another way."""
 CHANGES_NODE = re.compile(r"talosctl .*\b(reboot|remove-member|reset|rollback|shutdown|wipe)\b")
 DELETES_CONTAINER = re.compile(
