@@ -22,19 +22,16 @@ from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.migration.kubeadm.preflight_inputs import (
     describe_differences,
 )
-from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, as_import, check_rebuildable
-from talos_stacks.migration.secrets_source import (
-    BOOTSTRAP_TOKEN_KEY,
-    MACHINE_SECRETS_KEY,
-    SecretsSource,
-    secrets_source,
-)
+from talos_stacks.migration.lost_state import as_import, check_rebuildable
+from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.pulumi_state.provider_environment import conflicting_variables
 from talos_stacks.topology import Node, Topology, stackfile
 from talos_stacks.topology.misplaced_keys import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from talos_stacks.topology.platforms import platform_secrets
+from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, RECOVERED_SECRETS_KEY
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.topology.stackfile.layers import Layer
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder

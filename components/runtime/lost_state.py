@@ -2,7 +2,7 @@
 
 import pulumi
 
-from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
+from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
 
 def is_rebuilding(config: pulumi.Config) -> bool:

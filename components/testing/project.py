@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
-from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
+from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 PLACEHOLDER = "mocked-secret"
 _PARSED_SECRETS = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY)

@@ -13,9 +13,9 @@ from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import read_secrets_yaml, write_secrets_yaml
-from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _KEY = f"{PROJECT}:{MACHINE_SECRETS_KEY}"
 _SUFFIX = ".secrets.yaml"

@@ -3,10 +3,9 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY as RECOVERED_SECRETS_KEY
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 
 def check_rebuildable(topology: Topology) -> Iterator[Finding]:

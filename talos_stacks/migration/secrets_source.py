@@ -11,8 +11,8 @@ from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError
 from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm import pki
 from talos_stacks.topology import Topology
-from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY as BOOTSTRAP_TOKEN_KEY
-from talos_stacks.topology.settings import MACHINE_SECRETS_KEY as MACHINE_SECRETS_KEY
+from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.utilities import limits
 
 

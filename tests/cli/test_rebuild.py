@@ -9,8 +9,8 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.machinery import client_certificate, read_secrets_yaml, talosconfig
-from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import fake_updates, step

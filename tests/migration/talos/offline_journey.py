@@ -21,10 +21,10 @@ from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration, generate_secrets, parse_configuration, validate
 from talos_stacks.machinery.importing import import_secrets_yaml
-from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos import Machine
 from talos_stacks.simulator import stackfile as lab_stackfile
 from talos_stacks.simulator.lab.project import replace_secrets_import, required_secrets
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, read_state
 from tests.migration.talos.journey import editing, next_raise
 from tests.versions import CONTRACT, TALOS

@@ -17,9 +17,9 @@ from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos import ImportedCluster
 from talos_stacks.project import PROJECT
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.utilities import limits
 
 

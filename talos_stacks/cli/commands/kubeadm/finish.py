@@ -26,7 +26,8 @@ from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.lifecycle.rotation import spec as rotation_spec
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
-from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
+from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _EXIT_FINDINGS = 2
 _ABOUT = """With --yes, delete kubeadm's unused objects and replace its bootstrap token, once all nodes run Talos.

@@ -17,7 +17,8 @@ from talos_stacks.machinery.authority import describe_ca
 from talos_stacks.machinery.importing import SecretsImportError
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki
-from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY, pki_files
+from talos_stacks.migration.secrets_source import pki_files
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.utilities import limits, terminal_clock
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and store them encrypted in the stack file as the secret

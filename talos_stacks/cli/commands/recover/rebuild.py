@@ -21,7 +21,7 @@ from talos_stacks.findings import join_names, plural
 from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, check_rebuildable
+from talos_stacks.migration.lost_state import check_rebuildable
 from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.ports import port_access
 from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
@@ -30,6 +30,7 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, NO_STACK
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.topology import Topology
+from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
 
 def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
