@@ -21,7 +21,7 @@ from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, reveal, tokens, urn_name
-from talos_stacks.pulumi_state.begun_update import BegunUpdate
+from talos_stacks.pulumi_state.begun_update import BegunUpdate, ChangedNodes
 from talos_stacks.pulumi_state.boot_images import boot_images
 from talos_stacks.pulumi_state.change_record import ChangeRecord
 from talos_stacks.pulumi_state.zones import machine_zones
@@ -233,6 +233,11 @@ class DeployedState(DeployedCluster):
         """Return whether the stack file imports the secrets, or did so in a first update that has not finished."""
         was_imported = self.has_imported_secrets or bool(self.import_from)
         return bool(topology.secrets.import_from) or (was_imported and self.kubeconfig is None)
+
+    @property
+    def changed(self) -> ChangedNodes:
+        """The nodes that no update has seen healthy since an unfinished one gave them a config."""
+        return self.begun.find_changed({name: applied.text for name, applied in self.nodes.items()})
 
     @property
     def bundle(self) -> Bundle:

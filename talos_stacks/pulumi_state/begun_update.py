@@ -7,7 +7,7 @@ the beginning is an output of ``MachineSecrets``, and the end is an output of ``
 import base64
 import json
 import zlib
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -43,6 +43,15 @@ class Targets:
 
 
 @dataclass(frozen=True)
+class ChangedNodes:
+    """The nodes that got a config in an update that did not finish. Pulumi stores it even if their gates fail."""
+
+    names: Set[str] = frozenset()
+    new: Set[str] = frozenset()
+    """Those for which that config was the first."""
+
+
+@dataclass(frozen=True)
 class BegunUpdate:
     """The nodes that may have more than the state says."""
 
@@ -73,6 +82,12 @@ class BegunUpdate:
     def joining(self) -> set[str]:
         """The nodes that an unfinished update set out to add."""
         return {name for name, targets in self.targets.items() if self.is_unfinished and targets.is_join}
+
+    def find_changed(self, applied: Mapping[str, str]) -> ChangedNodes:
+        """Return the nodes that have got one of their targets. ``applied`` has the config of each node in the state."""
+        configured = self.only(applied).targets
+        new = {name for name, targets in configured.items() if targets.is_join}
+        return ChangedNodes(new | {name for name in configured if applied[name] in configured[name].configs}, new)
 
     @property
     def packed(self) -> str:

@@ -172,7 +172,7 @@ async def test_preview_names_a_new_node_that_has_not_joined(program, is_unfinish
     program.is_preview = True
     if not has_node:
         del program.nodes.kubernetes.nodes[WORKER]
-    begun = BegunUpdate({WORKER: Targets()}, is_unfinished)
+    begun = BegunUpdate({WORKER: Targets()} if is_unfinished else {}, is_unfinished)
     await preview_open_records(replace(STATE, kubeconfig=("urn", "server"), begun=begun), TOPOLOGY)
     expected = [(WORKER, "unverified")] if is_unfinished and not has_node else []
     assert [(record.node, record.kind) for record in reported().unfinished] == expected

@@ -32,8 +32,8 @@ def find_open_records(deployed: DeployedState, topology: Topology) -> list[OpenR
     from talos_stacks.lifecycle.node.open_records import read_deployed_records  # slow to import
 
     use_routes(topology)
-    joining = deployed.begun.joining
-    return run_async(lambda: read_deployed_records(topology, deployed.addresses, deployed.credentials, joining))
+    changed = deployed.changed
+    return run_async(lambda: read_deployed_records(topology, deployed.addresses, deployed.credentials, changed))
 
 
 def wait_for_unfinished_nodes(stack: StackFile) -> None:

@@ -1,6 +1,7 @@
-"""Answer "is anything unfinished?" from one list of the Nodes, for the updates and for the reports.
+"""The list of what a change has touched, and nobody has seen healthy since.
 
-A record is an annotation that precedes some work on a node, and stays until that work was seen to be done.
+Most entries are annotations that precede some work on a node. The state adds the changed nodes that have no Node to
+annotate. Only a passing observation or the user removes an entry. The gates, the reports and the exit code read this.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -14,8 +15,8 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.unmet import Unknown
+from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node.annotations import (
-    COMMAND,
     CORDON,
     SOAK,
     UNVERIFIED,
@@ -27,24 +28,30 @@ from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.recovery_record import records_on
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.program_report.model import OpenRecord
+from talos_stacks.pulumi_state.begun_update import ChangedNodes
 from talos_stacks.topology import Topology
 
 
 class Work(StrEnum):
-    """What a record is about. The values are the names of the annotations, and appear in JSON output."""
+    """What a record is about. The values are the names of the annotations, and appear in JSON output.
+
+    The way out of an earlier kind also deals with the later kinds, or has to come before theirs.
+    """
 
     UPGRADE = "release"
-    DRAIN = "cordoned"
+    COMMAND = "command"
     HEALTH_GATE = "unverified"
     WORKLOADS = "workloads"
     SOAK = "soak"
-    COMMAND = "command"
+    DRAIN = "cordoned"
 
 
-_STEPS = (Work.UPGRADE, Work.DRAIN, Work.HEALTH_GATE)
-_FIX_AND_UPDATE = "fix the cause or revert the change, and run `talos-stacks up`"
-_FAILED_JOIN = "the update that added it did not finish, and it has no Node"
+STEPS = (Work.UPGRADE, Work.DRAIN, Work.HEALTH_GATE)
+"""The kinds of work that may have taken a node down."""
+_NOT_PASSED = "it has not passed its health gate since its last change"
+_FIX_OR_REVERT = "fix the cause or revert the change, and run `talos-stacks up`"
 _FIX_OR_RETIRE = "fix the cause or set `retire: true`, and run `talos-stacks up`"
+_END_HOLD = "`up` continues with that once the node's hold ends"
 
 
 @dataclass(frozen=True)
@@ -67,50 +74,71 @@ class OpenRecords:
         """Return the nodes that have a record of any of these kinds."""
         return {record.node for record in self.records if record.kind in kinds}
 
-    def due_in(self, topology: Topology, joined: Collection[str] = ()) -> list[OpenRecord]:
-        """Return the records to report. No update looks at those of a check that the stack file has turned off.
+    def find_absent(self, names: Iterable[str]) -> set[str]:
+        """Return those of the nodes that have no Node, or whose kubelet has stopped reporting."""
+        return {name for name in names if name not in self.nodes or not self.nodes[name].is_reporting}
 
-        ``joined`` names the nodes that got their first config in an unfinished update. They may have no Node yet.
+    def due_in(
+        self, topology: Topology, changed: ChangedNodes = ChangedNodes(), failed: Collection[str] = ()
+    ) -> list[OpenRecord]:
+        """Return the open entries. All entries of a node have the same way out. A check that is off has none.
+
+        ``failed`` names the nodes that have just failed their gates, whatever their Nodes say.
         """
-        failed_joins = [
-            OpenRecord(node.name, Work.HEALTH_GATE, _FAILED_JOIN, _FIX_OR_RETIRE)
-            for node in topology.nodes
-            if node.name in joined and node.name not in self.nodes
+        unseen = {*failed, *self.find_absent(changed.names)} - self.names_with(Work.HEALTH_GATE)
+        records = [
+            *self.records,
+            *(
+                OpenRecord(it.name, Work.HEALTH_GATE, _NOT_PASSED, _FIX_OR_REVERT)
+                for it in topology.nodes
+                if it.name in unseen
+            ),
         ]
-        is_on = {Work.SOAK: bool(topology.soak_seconds), Work.WORKLOADS: topology.rollout.workload_check.enabled}
+        is_on = {
+            Work.SOAK: bool(topology.soak_seconds),
+            Work.WORKLOADS: topology.rollout.workload_check.enabled and not is_skipped(),
+        }
+        due = [record for record in records if is_on.get(Work(record.kind), True)]
+        due.sort(key=lambda record: (record.node, list(Work).index(Work(record.kind))))
         held = {node.name for node in topology.held}
-        due = []
-        for record in (*self.records, *failed_joins):
-            if not is_on.get(Work(record.kind), True):
-                continue
-            if record.node in held:
-                record = replace(record, way_out="`up` continues with that once the node's hold ends", is_held=True)
-            due.append(record)
-        return due
+        ways_out = dict.fromkeys(held, _END_HOLD)
+        for record in due:
+            has_nothing_to_revert = record.node in changed.new and record.way_out == _FIX_OR_REVERT
+            ways_out.setdefault(record.node, _FIX_OR_RETIRE if has_nothing_to_revert else record.way_out)
+        return [replace(record, way_out=ways_out[record.node], is_held=record.node in held) for record in due]
+
+
+def merge_by_node(records: Iterable[OpenRecord]) -> list[OpenRecord]:
+    """Return one entry for each node in a result of `OpenRecords.due_in`. It has all causes, and the one way out."""
+    merged: dict[str, OpenRecord] = {}
+    for record in records:
+        first = merged.get(record.node)
+        merged[record.node] = replace(first, cause=f"{first.cause}; {record.cause}") if first else record
+    return list(merged.values())
 
 
 async def read_open_records(
-    machines: Iterable[Addressable], control_planes: Sequence[Addressable], credentials: Credentials
+    machines: Iterable[Addressable],
+    control_planes: Sequence[Addressable],
+    credentials: Credentials,
+    wait_options: WaitOptions = QUICK_PROBE,
 ) -> OpenRecords | Unknown:
-    """List the Nodes once, and return their records. This waits only seconds for Kubernetes."""
-    listed = await _list_nodes([NodeRef.of(node) for node in control_planes], credentials, QUICK_PROBE)
+    """List the Nodes once, and return their records. By default, this waits only seconds for Kubernetes."""
+    listed = await _list_nodes([NodeRef.of(node) for node in control_planes], credentials, wait_options)
     return listed if isinstance(listed, Unknown) else OpenRecords.of(machines, listed)
 
 
 async def read_deployed_records(
-    topology: Topology, addresses: Mapping[str, str], credentials: Credentials, joining: Collection[str] = ()
+    topology: Topology, addresses: Mapping[str, str], credentials: Credentials, changed: ChangedNodes = ChangedNodes()
 ) -> list[OpenRecord] | Unknown:
-    """Return the records to report before an update. ``addresses`` has each deployed node, which may yet move.
-
-    ``joining`` names the nodes that an unfinished update set out to add.
-    """
+    """Return the records to report before an update. ``addresses`` has each deployed node, which may yet move."""
     deployed = {name: NodeRef(name, address) for name, address in addresses.items()}
     listed = (node.name for node in (*topology.retiring, *topology.nodes) if node.is_controlplane)
     control_planes: list[Addressable] = [deployed[name] for name in listed if name in deployed]
     if topology.migration:
         control_planes += topology.migration.control_planes
     records = await read_open_records(deployed.values(), control_planes or topology.members, credentials)
-    return records if isinstance(records, Unknown) else records.due_in(topology, deployed.keys() & joining)
+    return records if isinstance(records, Unknown) else records.due_in(topology, changed)
 
 
 async def nodes_by_address(
@@ -125,7 +153,7 @@ async def nodes_by_address(
 
 def has_unfinished_step(node: Node | None) -> bool:
     """Return whether a run has begun a step that may have taken this node down, and has not seen it return."""
-    return node is not None and any(record.kind in _STEPS for record in _own_records(node.name, node))
+    return node is not None and any(record.kind in STEPS for record in _own_records(node.name, node))
 
 
 async def _list_nodes(
@@ -140,30 +168,32 @@ async def _list_nodes(
 
 def _own_records(name: str, node: Node) -> Iterator[OpenRecord]:
     annotations = node.annotations
-    if marker_in(annotations):
-        yield OpenRecord(name, Work.UPGRADE, "a Talos upgrade is unfinished", "`talos-stacks up --refresh` finishes it")
+    if upgrade := marker_in(annotations):
+        revert = f"set the version back to {upgrade.previous}" if upgrade.previous else "revert the version"
+        way_out = f"run `talos-stacks up`, which finishes the upgrade, or rolls back the node if you first {revert}"
+        yield OpenRecord(name, Work.UPGRADE, "a Talos upgrade is unfinished", way_out)
     if CORDON in annotations:
-        cause = "it is still cordoned since an earlier run" if node.unschedulable else "its drain did not finish"
+        cause = "it is still cordoned" if node.unschedulable else "its drain did not finish"
         yield OpenRecord(name, Work.DRAIN, cause, "`talos-stacks up` returns it to service")
     if UNVERIFIED in annotations:
-        way_out = f"{_FIX_AND_UPDATE}; if the change is not the cause, run {describe_removal(node.name, UNVERIFIED)}"
-        yield OpenRecord(name, Work.HEALTH_GATE, "it has not passed its health gate since its last change", way_out)
+        yield OpenRecord(name, Work.HEALTH_GATE, _NOT_PASSED, _FIX_OR_REVERT)
     if SOAK in annotations:
-        yield OpenRecord(name, Work.SOAK, "it has not passed the soak of its last change", _FIX_AND_UPDATE)
-    if recorded_disks_in(annotations):
-        way_out = f"run that `talos-stacks wipe` again, or forget it with {describe_removal(node.name, COMMAND)}"
-        yield OpenRecord(name, Work.COMMAND, "a wipe of its disks did not finish", way_out)
-    elif marker := command_marker_in(annotations):
-        cause = f"`talos-stacks {marker.command.removesuffix(f' {name}')}` was interrupted on it"
-        yield OpenRecord(name, Work.COMMAND, cause, "run that command again to finish it")
+        yield OpenRecord(name, Work.SOAK, "it has not passed the soak of its last change", _FIX_OR_REVERT)
+    marker = command_marker_in(annotations)
+    if recorded_disks_in(annotations) or (marker and marker.command.startswith("wipe")):
+        yield OpenRecord(name, Work.COMMAND, "a wipe of its disks did not finish", "run that `talos-stacks wipe` again")
+    elif marker:
+        command = marker.command.removesuffix(f" {name}")
+        yield OpenRecord(name, Work.COMMAND, f"its {command} was interrupted", f"run `talos-stacks {command} {name}`")
 
 
 def _workload_records(holder: Node) -> Iterator[OpenRecord]:
     for record in records_on(holder):
         workloads = join_names([str(baseline.controller) for baseline in record.baselines], limit=3)
-        cause = f"{workloads or 'its workloads'} had not come back after its last change, so rollouts wait for that"
-        fix = _FIX_AND_UPDATE if record.machine else "scale the workload down or make room, and run `talos-stacks up`"
-        way_out = f"{fix}; if you accept the loss, run {describe_removal(record.holder, record.key)}"
+        cause = f"{workloads or 'its workloads'} had not come back after its last change"
+        way_out = (
+            _FIX_OR_REVERT if record.machine else "scale the workload down or make room, and run `talos-stacks up`"
+        )
         yield OpenRecord(record.machine.name if record.machine else record.name, Work.WORKLOADS, cause, way_out)
 
 

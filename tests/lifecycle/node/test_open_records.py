@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.cli.commands.doctor.deployed_nodes import _check_open_records
 from talos_stacks.cli.commands.preview import all_stacks, json_format, markdown, text
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.status.collect import ClusterObservation, _find_joined
+from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.deployed.state import DeployedState
@@ -29,13 +29,11 @@ from talos_stacks.lifecycle.node.annotations import (
 from talos_stacks.lifecycle.node.open_records import Work, read_deployed_records, read_open_records
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.model import OpenRecord
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, TARGETS, BegunUpdate, Targets, begun_output
+from talos_stacks.pulumi_state.begun_update import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
 from tests.memory_cluster.errors import HttpError
-from tests.pulumi_state.replacement import entry
 
 RECORD = OpenRecord("w1", Work.WORKLOADS, "the shop is missing", "revert the change")
 
@@ -117,11 +115,10 @@ async def test_record_of_a_held_node_waits_for_the_end_of_the_hold(memory):
     assert held.is_held and "hold" in held.way_out and not other.is_held
 
 
-def test_status_knows_the_new_nodes_that_got_a_config_in_the_unfinished_update():
-    outputs = {BEGUN: begun_output("last", ()), TARGETS: BegunUpdate({"w1": Targets(), "w2": Targets()}).packed}
-    secrets = entry(tokens.CLUSTER, tokens.MACHINE_SECRETS, outputs=outputs)
-    applied = entry(tokens.CLUSTER, tokens.CONFIGURATION_APPLY, name="w1")
-    assert _find_joined(StateIndex([secrets, applied])) == {"w1"}
+def test_state_names_the_nodes_that_got_a_config_in_the_unfinished_update():
+    targets = {"new": Targets(), "blank": Targets(), "changed": Targets(["b"]), "untouched": Targets(["b"])}
+    changed = BegunUpdate(targets).find_changed({"new": "b", "changed": "b", "untouched": "a", "other": "b"})
+    assert changed == ChangedNodes({"new", "changed"}, new={"new"})
 
 
 @pytest.mark.parametrize(("is_held", "is_updating"), [(False, False), (True, False), (False, True)])

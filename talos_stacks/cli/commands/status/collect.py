@@ -28,7 +28,7 @@ from talos_stacks.machinery import ConfigError, Configuration, parse_configurati
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import BegunUpdate
+from talos_stacks.pulumi_state.begun_update import ChangedNodes
 from talos_stacks.topology import Node, Topology
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
@@ -78,7 +78,11 @@ class NoKubeconfig:
 
 
 async def observe_cluster(
-    topology: Topology, credentials: Credentials, secrets: Mapping[str, str], resources: StateIndex | None = None
+    topology: Topology,
+    credentials: Credentials,
+    secrets: Mapping[str, str],
+    resources: StateIndex | None = None,
+    changed: ChangedNodes = ChangedNodes(),
 ) -> ClusterObservation:
     """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError.
 
@@ -125,17 +129,10 @@ async def observe_cluster(
         return replace(observed, kubernetes_error=kubernetes)
     foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
     observed = replace(observed, unfinished_removals=tuple(filter(has_unfinished_removal, listed)))
-    records = OpenRecords.of((*topology.nodes, *topology.retiring), listed).due_in(topology, _find_joined(resources))
+    records = OpenRecords.of((*topology.nodes, *topology.retiring), listed).due_in(topology, changed)
     observed = replace(observed, open_records=tuple(records))
     takeovers = await _query_takeovers(topology, reports, credentials, resources)
     return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
-
-
-def _find_joined(resources: StateIndex | None) -> set[str]:
-    """Return the nodes that got their first config in an update that did not finish."""
-    if resources is None:
-        return set()
-    return BegunUpdate.of(resources).joining.intersection(resources.recorded(tokens.CONFIGURATION_APPLY))
 
 
 async def _query_takeovers(
