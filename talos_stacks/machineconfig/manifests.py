@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.render import TemplateFile
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError
+from talos_stacks.machineconfig.total_size import TotalSize
 from talos_stacks.topology import Topology
 
 _HEADER = "cluster:\n  inlineManifests:\n    - name: {name}\n      contents: |2\n"
@@ -46,14 +47,15 @@ class ManifestPatches:
 
 
 def build_manifest_patches(topology: Topology, sources: Sources, *, inline_secrets: bool) -> ManifestPatches:
-    """Return an inline manifest patch for each chart and each file in a manifest folder, and their errors."""
+    """Return an inline patch for each chart and each file in a manifest folder, and errors. Raises TotalSizeError."""
     patches = ManifestPatches()
     manifests = topology.manifests
     for name in manifests.charts:
         results = _chart_manifests(topology, sources, name, patches.warnings)
         _add(patches, results, inline_secrets=inline_secrets, is_bootstrap_only=name in manifests.bootstrap_only)
+    total = TotalSize("the rendered manifests")
     for index, name in enumerate(manifests.folders):
-        results = _folder_manifests(topology, sources, index, name)
+        results = list(_folder_manifests(topology, sources, index, name, total))
         _add(patches, results, inline_secrets=inline_secrets, is_bootstrap_only=name in manifests.bootstrap_only)
     if inline_secrets and manifests.bootstrap_only:
         message = "needs the Cluster component, because these manifests are in no machine config"
@@ -118,7 +120,7 @@ def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tu
 
 
 def _folder_manifests(
-    topology: Topology, sources: Sources, index: int, name: str
+    topology: Topology, sources: Sources, index: int, name: str, total: TotalSize
 ) -> Iterator[tuple[str, Patch] | Finding]:
     folder = f"{MANIFESTS}/{name}"
     yield from sources.findings_in(folder)
@@ -132,6 +134,7 @@ def _folder_manifests(
             message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.hint)
             yield Finding(Location(project_path(source), error.line), message, hint)
         else:
+            total.add({source: len(patch.text)})
             yield f"{name}-{path.name.partition('.')[0]}", patch
 
 

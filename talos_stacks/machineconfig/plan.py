@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.render import render_node, render_nodes
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.total_size import TotalSizeError, require_file_sizes
 from talos_stacks.machineconfig.unused_data import find_unused_data
 from talos_stacks.topology import Node, Topology, TopologyError, load
 
@@ -147,8 +148,13 @@ def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Pl
 
 def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = False) -> tuple[Plan, tuple[Finding, ...]]:
     schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
-    manifests = build_manifest_patches(topology, sources, inline_secrets=inline_secrets)
-    patches, findings, warnings = render_nodes(topology, sources, _cilium_behind_firewall(topology, sources, manifests))
+    try:
+        require_file_sizes(topology, sources)
+        manifests = build_manifest_patches(topology, sources, inline_secrets=inline_secrets)
+        cilium = _cilium_behind_firewall(topology, sources, manifests)
+        patches, findings, warnings = render_nodes(topology, sources, cilium)
+    except TotalSizeError as error:
+        return Plan(topology, schematics, {}), error.findings
     for node in topology.nodes:
         if node.name in patches:
             patches[node.name] = without_defaults(topology, node, patches[node.name])

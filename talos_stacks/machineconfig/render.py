@@ -16,7 +16,9 @@ from talos_stacks.machineconfig.templates.context import context
 from talos_stacks.machineconfig.templates.deprecated import Format1Facts, deprecation_warnings, record_use
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError, render
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError, output_too_large
+from talos_stacks.machineconfig.total_size import TotalSize
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities import limits
 
 _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
 """A config key that needs no quotes in a shell or in the stack file."""
@@ -27,13 +29,17 @@ def render_nodes(
 ) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...], tuple[Finding, ...]]:
     """Return the patches of each node that renders, by node name, then the errors and the warnings.
 
-    An error that affects several nodes is reported once.
+    An error that affects several nodes is reported once. Raises TotalSizeError.
     """
     patches: dict[str, tuple[Patch, ...]] = {}
     findings: list[Finding] = []
     warnings: list[Finding] = []
+    total = TotalSize("the rendered patches of all nodes", limits.STACK_PATCH_BYTES)
+    counted: set[str] = set()
     for node in topology.nodes:
         rendered = render_node(topology, node, sources, cilium)
+        total.add({patch.source: len(patch.text) for patch in rendered.patches if patch.text not in counted})
+        counted.update(patch.text for patch in rendered.patches)
         findings += rendered.findings
         warnings += rendered.warnings
         if not rendered.template_errors:
@@ -61,10 +67,12 @@ def render_node(topology: Topology, node: Node, sources: Sources, cilium: Cilium
     """Render the patches of a node, from the most general layer to the most specific, with placeholders for secrets.
 
     A file that renders to nothing or only to comments is left out, because Talos rejects an empty patch.
+    Raises TotalSizeError.
     """
     layout_errors: list[Finding] = list(sources.findings)
     template_errors: list[Finding] = []
     patches: list[Patch] = []
+    total = TotalSize(f"the rendered patches of {node.name}")
     variables = context(topology, node, cilium)
     own_variables = variables
     if sources.is_format_1:
@@ -75,6 +83,7 @@ def render_node(topology: Topology, node: Node, sources: Sources, cilium: Cilium
             try:
                 file = TemplateFile(sources, path, source, topology.name)
                 patches.append(file.patch(variables if sources.is_built_in(path) else own_variables))
+                total.add({source: len(patches[-1].text)})
             except TemplateRenderError as error:
                 sources.remember_error(path, error)
                 location = Location(project_path(source), error.line, nodes=(node.name,))

@@ -7,9 +7,11 @@ from pathlib import Path
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.templates.limits import MAX_TEMPLATE_LENGTH
 from talos_stacks.topology import Topology
 from talos_stacks.utilities import limits
 
+_MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
 _READS_ANY_KEY = re.compile(
     r"\b(?:for|set|with)\b[^%]*\.data\b(?!\s*[.\[])|\.data\s*\||\.data\[\s*[^'\"\s]|\.data\.(?:items|keys|values)\b"
 )
@@ -42,6 +44,6 @@ def _data_mappings(topology: Topology) -> Iterator[tuple[str, KeyPath, Mapping[s
 
 def _read(path: Path) -> str:
     try:
-        return limits.read_text(path, errors="replace")
+        return limits.read_text(path, _MAX_TEMPLATE_BYTES, errors="replace")
     except OSError:  # reported when the file is rendered
         return ""

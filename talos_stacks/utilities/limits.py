@@ -11,6 +11,11 @@ CONFIG_BYTES = 128 << 10
 """The variable with a stack's configuration. This is Linux's limit for one variable."""
 DATA_BYTES = 64 << 20
 """A file that a program writes, such as the hardware inventory or the source of an import."""
+NODE_PATCH_BYTES = 32 << 20
+"""The patches and manifests of one node. A running node accepts no larger message. Its final config has a lower limit,
+but comments, overridden values, Secrets and the manifests of the bootstrap only are not in that."""
+STACK_PATCH_BYTES = 128 << 20
+"""The patches and manifests of all nodes. The state has each config three times, and Pulumi passes at most 400 MiB."""
 DEPTH = 100
 """Levels of YAML, JSON or TOML."""
 YAML_ENTRIES = 200_000
