@@ -35,7 +35,6 @@ EXISTING = {
     "lifecycle/node/losses.py:find_kept_mounts",
     "lifecycle/node/staged_config.py:uncordon_node",
     "lifecycle/rollout/health.py:find_vip_holders",
-    "lifecycle/talos_upgrade/rollback_hint.py:_read_status",
     "lifecycle/talos_upgrade/run.py:_is_same_boot",
 }
 """The functions that did so before ``Unknown`` existed. This set may only shrink."""

@@ -23,6 +23,7 @@ from .change import StackChange
 
 _IMAGE = ("cluster", "etcd", "image")
 _MANUAL = "docs/reference/upgrades.md#etcd-versions"
+_ROLLBACK_MANUAL = "docs/reference/upgrades.md#if-a-rollback-is-not-safe"
 
 
 @dataclass(frozen=True)
@@ -56,7 +57,8 @@ def check_version_steps(change: StackChange) -> Iterator[Finding]:
     running = _cluster_version([member.running for member in members] or _retiring_versions(change))
     if running is None:
         return
-    findings = [*_upgrade_findings(members, running), *_join_findings(change, running)]
+    running = min(running, change.state.ahead.etcd or running)
+    findings = [*_upgrade_findings(change, members, running), *_join_findings(change, running)]
     upgraded = _cluster_version([member.upgraded for member in members])
     if upgraded and not findings:
         findings += _image_findings(members, running, max(running, upgraded))
@@ -142,9 +144,15 @@ def _step_problem(old: Contract, new: Contract | None) -> str:
     return ""
 
 
-def _upgrade_findings(members: Sequence[_Member], running: Contract) -> Iterator[Finding]:
+def _upgrade_findings(change: StackChange, members: Sequence[_Member], running: Contract) -> Iterator[Finding]:
+    ahead = change.state.ahead
     for member in members:
-        if member.upgraded != member.running and (problem := _step_problem(running, member.upgraded)):
+        name = member.final.node.name
+        previous = parse_tag(ahead.unbooted[name].version) if name in ahead.rollbacks else None
+        if previous and (problem := _step_problem(running, _etcd_of(member.applied, previous))):
+            hint = f"set {member.old_talos} again and repair the node on that version, or see {_ROLLBACK_MANUAL}"
+            yield _talos_finding(member.final, f"needs a rollback of {name} to {previous}, and that {problem}", hint)
+        elif member.upgraded != member.running and (problem := _step_problem(running, member.upgraded)):
             hint = f"keep the current Talos version on control planes, or change etcd first ({_MANUAL})"
             yield _talos_finding(member.final, problem, hint)
 

@@ -53,7 +53,7 @@ class UpgradeHooks(NodeHooks):
             return  # A new cluster, or a node in maintenance mode, has nothing to upgrade.
         await self._preparation.wait_for_removals(node)
         operation = NodeOperation(node, StepKind.UPGRADE, self._upgrade)
-        operation.interrupted = await self._preparation.start_upgrades()
+        operation.interrupted = await self._preparation.start_upgrades(node)
         plan = await self._pairs.planner.plan()
         if later_steps := plan.sharing_drain(node.name, StepKind.UPGRADE):
             await self._pairs.share_drain(operation, [RolloutStep(StepKind.UPGRADE), *later_steps])

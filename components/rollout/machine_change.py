@@ -166,7 +166,7 @@ class MachineHooks(NodeHooks):
         if takes_down:
             await self._pairs.share_drain(operation, await self._steps_after_power_off(node))
         if StepKind.UPGRADE in operation.shared:
-            operation.interrupted = await self._preparation.start_upgrades()
+            operation.interrupted = await self._preparation.start_upgrades(operation.node)
         operation.change = replace(await self._pairs.describe(operation, resources_of), takes_down=takes_down)
 
     async def _grow_without_update(self, name: str) -> None:

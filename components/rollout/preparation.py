@@ -4,8 +4,11 @@ import asyncio
 from collections.abc import Collection, Sequence
 from functools import partial
 
+import pulumi
+
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node, Topology
 from talos_stacks.utilities.once import Once
 
@@ -69,9 +72,11 @@ class Preparation(RolloutPart):
         names = [node.name for node in self._topology.controlplanes if node.name in memberships]
         await asyncio.gather(*(self._pairs.time_limit.wait_unless_postponed(name, memberships[name]) for name in names))
 
-    async def start_upgrades(self) -> Sequence[str]:
-        """Run the preflight, and return the nodes with an interrupted upgrade."""
+    async def start_upgrades(self, node: Node) -> Sequence[str]:
+        """Run the preflight for a node's upgrade, and return the nodes with an interrupted upgrade."""
         await self._nodes_repaired()
+        if is_partial_update(pulumi.get_stack()) and node.name in self._state.ahead.rollbacks:
+            await self._repair.run([node], ())
         await self._installers_can_be_pulled()
         await self._gates.probe.leases()  # Renewals count from now on, so the first node's can come during the pull.
         interrupted = await self._preflight.run()
@@ -118,8 +123,11 @@ class Preparation(RolloutPart):
         await self._pairs.shared_drain.pull_settings.apply_to_all(kind)
 
     async def _repair_nodes(self) -> None:
-        await self._pairs.shared_drain.repair(await self.interrupted())
-        await self._repair.run()
+        """In a partial update, only a node's own hook shows that Pulumi has selected it for an upgrade."""
+        nodes = (
+            () if is_partial_update(pulumi.get_stack()) else (*self._topology.controlplanes, *self._topology.workers)
+        )
+        await self._repair.run(nodes, await self.interrupted())
 
 
 class NodeHooks(RolloutPart):

@@ -68,6 +68,9 @@ class UpgradePreflight(RolloutPart):
         """Wait until any of the control planes passes the quorum check. Each is checked again before its reboot."""
         accept_loss, errors = self._topology.rollout.accept_quorum_loss, []
         members, wait_options = self._control_planes, self._wait_options
+        if nodes:
+            async with wait_options.client_pool(credentials) as client_pool:
+                await etcd.reject_removed_members(client_pool, nodes, await etcd.views(client_pool, members))
         checks = [
             asyncio.create_task(
                 etcd.wait_for_quorum_check(

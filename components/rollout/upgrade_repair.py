@@ -1,12 +1,15 @@
-"""Correct a node that an unfinished update has broken, before an upgrade that would wait for its health in vain."""
+"""Repair a node that an unfinished update has broken, before an upgrade that would wait for its health in vain."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, PROXY
-from talos_stacks.health.polling import label
+from talos_stacks.health.polling import all_of, label
+from talos_stacks.lifecycle.node.spec import Outage
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.diff import parse_documents
@@ -29,7 +32,24 @@ class UpgradeRepair(RolloutPart):
         self._probe = pairs.gates.probe
         self._is_first_update = self._state.kubeconfig is None and not self._state.is_import(self._topology)
 
-    async def run(self) -> None:
+    async def run(self, nodes: Sequence[Node], interrupted: Collection[str]) -> None:
+        """Roll back those of the nodes whose upgrade has failed, and correct the configs of the unhealthy ones."""
+        failed = [node for node in nodes if node.name in self._state.ahead.rollbacks]
+        failed = [node for node in failed if await self._pairs.planner.has_step(node, StepKind.UPGRADE)]
+        for node in failed:
+            await self._pairs.gates.runner.run(NodeOperation(node, StepKind.UPGRADE, self._roll_back, needs_slot=False))
+        await self._pairs.shared_drain.repair(interrupted)
+        await self._correct_unhealthy()
+        await all_of(map(self._probe.wait_until_healthy, failed))
+
+    async def _roll_back(self, operation: NodeOperation) -> None:
+        from talos_stacks.lifecycle.talos_upgrade.rollback import roll_back  # not needed in a preview
+
+        node = operation.node
+        task = Outage(**outage_fields(self._topology, node, self._control_planes))
+        await roll_back(task, self._state.releases[node.name], await self._credentials(), self._wait_options.report)
+
+    async def _correct_unhealthy(self) -> None:
         """Correct one node after another, until one stays unhealthy. The upgrade's own gates then decide."""
         if not (self._state.begun.is_unfinished or self._is_first_update) or is_partial_update(pulumi.get_stack()):
             return

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, decode
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.deployed.failed_upgrades import talos_in, with_rollbacks
 from talos_stacks.deployed.found_work import with_address, with_config, with_talos, with_unbooted
 from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos
 from talos_stacks.health.conditions import Unmet
@@ -21,7 +22,7 @@ from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.address_move.locate import Location, query_location
 from talos_stacks.lifecycle.address_move.spec import MANUAL
-from talos_stacks.lifecycle.node.annotations import Phase, marker_in
+from talos_stacks.lifecycle.node.annotations import Marker, Phase, marker_in
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.node.open_records import has_unfinished_step, nodes_by_address
 from talos_stacks.lifecycle.node.routes import routes_during_moves
@@ -31,8 +32,7 @@ from talos_stacks.lifecycle.rollout.difference import TalosUpgrade
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config
-from talos_stacks.machineconfig.schematic import FactoryInstaller
-from talos_stacks.releases.versions import ImageRef, release_of
+from talos_stacks.releases.versions import release_of
 from talos_stacks.topology import Topology
 
 _LONGEST_WAIT = 180.0
@@ -86,12 +86,16 @@ async def catch_up(
         unchecked |= _find_upgrading(state, names)
         kubernetes_nodes = {}
     caught_up = replace(state, ahead=Ahead(unchecked=frozenset(unchecked), obstacles=obstacles))
+    found = {}
     for name in names:
         if observed := search.found.get(name):
+            node = kubernetes_nodes.get(observed.location.machine.address)
+            marker = marker_in(node.annotations) if node else None
+            found[name] = (observed.location, marker)
             caught_up = _with_address(caught_up, name, observed.location, str(topology.node(name).address))
-            caught_up = _with_talos(caught_up, name, observed, kubernetes_nodes)
+            caught_up = _with_talos(caught_up, name, observed, marker)
             caught_up = _with_config(caught_up, name, observed.location)
-    return caught_up
+    return await with_rollbacks(state, caught_up, topology, found, credentials)
 
 
 class _Search:
@@ -233,25 +237,16 @@ def _with_address(state: DeployedState, name: str, location: Location, desired: 
     return with_address(state, name, address)
 
 
-def _with_talos(
-    state: DeployedState, name: str, observed: _Observed, kubernetes_nodes: Mapping[str, KubernetesNode]
-) -> DeployedState:
+def _with_talos(state: DeployedState, name: str, observed: _Observed, marker: Marker | None) -> DeployedState:
     """A node with the marker of an upgrade may boot another version than it runs."""
     if name not in state.releases:
         return state
-    node = kubernetes_nodes.get(observed.location.machine.address)
-    marker = marker_in(node.annotations) if node else None
     if not TalosUpgrade.between(observed.talos, state.releases[name]) and not marker:
         return state
     # The legacy call reboots by itself, so a node that still has the same boot has not accepted that call.
     if marker and marker.boot == observed.location.boot and marker.phase is not Phase.UPGRADING:
-        state = with_unbooted(state, name, _talos_in(marker.image))
+        state = with_unbooted(state, name, talos_in(marker.image))
     return with_talos(state, name, observed.talos)
-
-
-def _talos_in(installer: str) -> InstalledTalos:
-    from_factory = FactoryInstaller.parse(installer)
-    return InstalledTalos(release_of(ImageRef.parse(installer).tag), from_factory.schematic_id if from_factory else "")
 
 
 def _with_config(state: DeployedState, name: str, location: Location) -> DeployedState:

@@ -25,6 +25,7 @@ from talos_stacks.pulumi_state.begun_update import BegunUpdate, ChangedNodes
 from talos_stacks.pulumi_state.boot_images import boot_images
 from talos_stacks.pulumi_state.change_record import ChangeRecord
 from talos_stacks.pulumi_state.zones import machine_zones
+from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Topology
 
 _NO_RESOURCE = StateResource.of({})
@@ -119,7 +120,11 @@ class Ahead:
     obstacles: Mapping[str, str] = field(default_factory=dict)
     """Why no update can go on from a node's unfinished move, unless it replaces that node."""
     unbooted: Mapping[str, InstalledTalos] = field(default_factory=dict, kw_only=True)
-    """The Talos that a node has installed and not booted yet. Its next upgrade first reboots it into that."""
+    """The Talos that a node's next upgrade first reboots it into: an installed one, or the one it is rolled back to."""
+    rollbacks: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The nodes that an upgrade has left unready, and that the next update rolls back."""
+    etcd: Contract | None = field(default=None, kw_only=True)
+    """The version of the etcd cluster, if a control plane is rolled back and another member has reported it."""
     components: Mapping[str, Set[str]] = field(default_factory=dict, kw_only=True)
     """The Kubernetes components whose images are not those of a node's stored config."""
 

@@ -51,7 +51,8 @@ async def wait_for_other_control_planes(
     A member that is neither a control plane of the stack nor in ``leaving`` blocks, because it counts toward quorum.
     """
     async with wait_options.client_pool(credentials) as client_pool:
-        others, settled = await _other_members(machine, control_planes, leaving, client_pool, wait_options)
+        others, cluster = await _other_members(machine, control_planes, leaving, client_pool, wait_options)
+        settled = all(map(_is_healthy_voter, cluster.members)) and not any(cluster.member_list_problems())
         if settled and not any(await all_of(first_unmet(client_pool, node, control_plane()) for node in others)):
             return  # the lists agree, so there is no need to ask every member about every other
         await wait(control_plane_checks(others), credentials, wait_options=wait_options.with_pool(client_pool))
@@ -114,7 +115,8 @@ async def wait_for_member(
 ) -> None:
     """Wait until a control plane is healthy and every remaining member lists it as a voter. Raises NotReady."""
     async with wait_options.client_pool(credentials) as client_pool:
-        others, _ = await _other_members(machine, control_planes, leaving, client_pool, wait_options)
+        others, cluster = await _other_members(machine, control_planes, leaving, client_pool, wait_options)
+        await etcd.reject_removed_members(client_pool, [machine], cluster.views)
     await wait([(machine, retrying_pulls(control_plane(others), wait_options))], credentials, wait_options=wait_options)
 
 
@@ -124,11 +126,8 @@ async def _other_members(
     leaving: Sequence[Addressable],
     client_pool: ClientPool,
     wait_options: WaitOptions,
-) -> tuple[list[Addressable], bool]:
-    """Return the other control planes that are etcd members, and whether the membership is settled.
-
-    It is settled if all members are up, all vote, and all report the same member list.
-    """
+) -> tuple[list[Addressable], EtcdCluster]:
+    """Return the other control planes that are etcd members, and etcd as it was observed."""
     others = [node for node in control_planes if node.name != machine.name]
 
     async def probe() -> EtcdCluster | Unmet:
@@ -141,11 +140,10 @@ async def _other_members(
         return _unmet("the etcd members to be control planes of the stack", reasons) or cluster
 
     if not others:
-        return [], True
+        return [], EtcdCluster.of(())
     cluster = await poll_until(others[0], probe, wait_options)
     joined = {member.view.name for member in cluster.members if member.view and member.view.has_talos}
-    settled = all(map(_is_healthy_voter, cluster.members)) and not any(cluster.member_list_problems())
-    return [node for node in others if node.name in joined], settled
+    return [node for node in others if node.name in joined], cluster
 
 
 def _unmet(waiting_for: str, reasons: Sequence[Reason]) -> Unmet | None:

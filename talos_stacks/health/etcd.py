@@ -23,7 +23,7 @@ from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos, is_leaving
 from talos_stacks.health import clocks, installation, quorum
 from talos_stacks.health.conditions import Condition, Unmet, in_maintenance
-from talos_stacks.health.members import EtcdCluster, NodeView
+from talos_stacks.health.members import EtcdCluster, NodeView, rejoin_command
 from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.service_images import JOIN_FAILURE
@@ -308,6 +308,22 @@ class UnknownMember:
         return cls(f"{member.hostname or 'an unnamed member'} at {address}", address)
 
 
+async def reject_removed_members(
+    client_pool: ClientPool, machines: Sequence[Addressable], observed: Sequence[NodeView]
+) -> None:
+    """Raise NotReady if etcd has removed one of these control planes, which then would never finish another boot.
+
+    Talos lets a node join only if it has no etcd data, so no reboot, version or config repairs a node that has. A node
+    without data, or whose data cannot be read, passes: its change may be what lets it join.
+    """
+    names = {machine.name for machine in machines}
+    for view in EtcdCluster.of(observed).non_members:
+        with contextlib.suppress(TalosError):
+            if view.name in names and view.up is False and await (await client_pool.client(view)).has(DATA):
+                seen = f"{view.name} is not an etcd member, and only a node without etcd data can join"
+                raise NotReady(label(view), "etcd to list the node", seen, f"first run {rejoin_command(view)}")
+
+
 async def wait_for_quorum_check(
     step: MemberOperation,
     machine: Addressable,
@@ -316,19 +332,21 @@ async def wait_for_quorum_check(
     *,
     wait_options: WaitOptions,
     accept_loss: bool,
+    may_come_up: bool = True,
 ) -> Decision:
     """Wait until the quorum check lets a control plane reboot or leave. Raises NotReady, at once if waiting is useless.
 
     ``accept_loss`` is the stack's `rollout.acceptQuorumLoss`. If this member and others are down, it may be about to
-    come up, so it gets half of the timeout to do so.
+    come up, so it gets half of the timeout to do so, unless ``may_come_up`` is false.
     """
     start = asyncio.get_running_loop().time()
 
     async def probe() -> Decision | Unmet:
-        decision = quorum.check_quorum(
-            step, machine.name, await views(client_pool, control_planes), accept_loss=accept_loss
-        )
-        early = asyncio.get_running_loop().time() - start < wait_options.timeout / 2
+        observed = await views(client_pool, control_planes)
+        if step is MemberOperation.GOES_DOWN:
+            await reject_removed_members(client_pool, [machine], observed)
+        decision = quorum.check_quorum(step, machine.name, observed, accept_loss=accept_loss)
+        early = may_come_up and asyncio.get_running_loop().time() - start < wait_options.timeout / 2
         if decision.allowed and not (decision.while_down and early):
             return decision
         waiting_for = f"etcd quorum to allow the node to {step.value}"

@@ -114,6 +114,14 @@ class EtcdCluster:
         return [view for view in self.control_planes if view not in voting]
 
     @property
+    def non_members(self) -> list[NodeView]:
+        """The Talos control planes that respond and are not members. An unknown member may be any of them."""
+        if self.unknown_members or any(self.member_list_problems()):
+            return []
+        listed = [state.view for state in self.members]
+        return [view for view in self.control_planes if view not in listed and view.responds and view.has_talos]
+
+    @property
     def has_quorum(self) -> bool | None:
         """Return whether any running member has a leader, or None if no member is known to run."""
         if any(view.status and view.status.leader for view in self.views):
@@ -148,7 +156,8 @@ class EtcdCluster:
             if view.up is None or view.name in ignored:
                 continue
             if self.members:
-                yield f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
+                fix = f"; if etcd has removed it, run {rejoin_command(view)}" if view in self.non_members else ""
+                yield f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}{fix}"
             elif self.has_quorum is False and view.responds:
                 # Without quorum there is no member list, so the node may still be a member.
                 yield f"{view.name} answers, but runs no etcd member: {view.problem}; {view.hint}"

@@ -9,7 +9,7 @@ from tests.compatibility.releases import FORMAT_9
 
 FULLY_PINNED = FORMAT_9
 """The last release that promised to keep all of its modules."""
-REMOVED = {"talos_stacks.lifecycle.node.unchecked_systems"}
+REMOVED = {"talos_stacks.lifecycle.node.unchecked_systems", "talos_stacks.lifecycle.talos_upgrade.rollback_hint"}
 """The internal modules of that release whose feature no longer exists."""
 _DOTTED_NAME = re.compile(r"\btalos_stacks(?:\.\w+)*")
 

@@ -68,6 +68,10 @@ class Machine:
     kernel_log: list[str] = field(default_factory=list)
     installed: str = ""
     """The installer image whose version the next boot runs."""
+    fallback: tuple[str, str] | None = None
+    """The version and schematic in its other boot entry."""
+    is_flipped: bool = False
+    """The next boot runs the other boot entry."""
     installer_exit_code: int = 0
     rolls_back: bool = False
     aborted_resets: int = 0
@@ -107,11 +111,11 @@ class Machine:
 
     @property
     def runs_kubelet(self):
-        return self.is_up and not is_affected(self, self.cluster.defects.kubelet)
+        return self.is_up and not is_affected(self, self.cluster.defects.kubelet | self.cluster.defects.boot)
 
     @property
     def serves_api(self):
-        return self.is_api_ready and not is_affected(self, self.cluster.defects.api_server)
+        return self.is_api_ready and not is_affected(self, self.cluster.defects.api_server | self.cluster.defects.boot)
 
     @property
     def boot_id(self):
@@ -224,9 +228,12 @@ class Machine:
         """Enter the booting stage, also from maintenance mode, and leave it after ``booting_seconds``."""
         self.stage = Stage.BOOTING
         self.services = dict.fromkeys(self.service_states, _PREPARING)
-        if self.installed and not self.rolls_back:
-            repository, _, self.version = self.installed.rpartition(":")
-            self.schematic = repository.partition("installer/")[2]
+        if self.installed:
+            repository, _, version = self.installed.rpartition(":")
+            self.fallback = (version, repository.partition("installer/")[2])
+        if self.is_flipped != bool(self.installed and not self.rolls_back):
+            (self.version, self.schematic), self.fallback = self.fallback, (self.version, self.schematic)
+        self.is_flipped = False
         self.installed = ""
         self.activate(self.staged_config or self.config)
         self.staged_config = ""
@@ -237,6 +244,9 @@ class Machine:
 
     def _finish_boot(self, boots):
         if (self.boots, self.stage, self.is_on) != (boots, Stage.BOOTING, True):
+            return
+        if is_affected(self, self.cluster.defects.boot):
+            self._expire_node()
             return
         self.stage = Stage.RUNNING
         self.services = {name: service for name, service in self.services.items() if service is not _PREPARING}

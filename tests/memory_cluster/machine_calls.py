@@ -96,6 +96,15 @@ def _upgrade(machine, request):
     machine.installed = request.image
 
 
+def _rollback(machine, _):
+    """Talos flips the default boot entry at each call, even while it is going down."""
+    if not (machine.fallback or machine.installed):
+        raise RpcError(Code.UNKNOWN, "previous UKI not found")
+    machine.is_flipped = not machine.is_flipped
+    if not machine.stage.is_going_down:
+        machine.go_down()
+
+
 def _effective_mode(machine, mode):
     if not (machine.stage is Stage.MAINTENANCE and machine.is_before_1_13):
         return ApplyMode.NO_REBOOT if mode is ApplyMode.AUTO else mode
@@ -188,8 +197,9 @@ CHANGES = {
     "ApplyConfiguration": _apply,
     "BlockDeviceWipe": _wipe_devices,
     "Install": _install,
-    "Reboot": lambda machine, _: machine.go_down(),
+    "Reboot": lambda machine, _: None if machine.stage is Stage.REBOOTING else machine.go_down(),
     "Reset": _reset,
+    "Rollback": _rollback,
     "ServiceRestart": _restart_service,
     "Shutdown": lambda machine, _: machine.go_down(Stage.SHUTTING_DOWN, reboot=False),
     "Upgrade": _upgrade,

@@ -55,6 +55,8 @@ OPERATIONS = (
     *_rows("retire a control plane", resources.retire, peer_is_down, covers=tokens.MEMBERSHIP, name="cp1"),
     *_rows("retire an uninstalled machine", resources.retire_uninstalled_machine),
     *_rows("remove a dead control plane", resources.remove_dead_control_plane, resources.dead_machine_runs),
+    *_rows("roll back a worker", resources.roll_back, name="w1"),
+    *_rows("roll back a control plane", resources.roll_back, name="cp1"),
     *_rows("rename a node", resources.rename),
     *_rows("upgrade Kubernetes", resources.upgrade_kubernetes, resources.worker_is_not_ready, covers=tokens.KUBERNETES),
     *_rows("rotate the Talos CA", resources.rotate, covers=tokens.ROTATION, kind="talos"),

@@ -297,6 +297,12 @@ class Client:
         return self._connection.single(response.messages).actor_id
 
     @changes_machine
+    async def rollback(self) -> None:
+        """Make the other boot entry the default, and reboot. A second call undoes the first."""
+        response = await self._connection.call(self._machine.Rollback, [machine_pb2.RollbackRequest()], self._timeout)
+        self._connection.single(response.messages)
+
+    @changes_machine
     async def shutdown(self, *, force: bool = False) -> str:
         """Request a shutdown, and return the actor ID of its events."""
         request = machine_pb2.ShutdownRequest(force=force)

@@ -48,7 +48,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorSta
 from talos_stacks.program_report import ProgramReport, send
 
 Action = Callable[[], Awaitable[None]]
-UNFINISHED_UPGRADE = "a Talos upgrade is unfinished; run `talos-stacks up --refresh` first"
+UNFINISHED_UPGRADE = "a Talos upgrade is unfinished; run `talos-stacks up` first"
 
 
 class Disruption(Enum):
@@ -56,6 +56,7 @@ class Disruption(Enum):
 
     REBOOT = auto()
     UPGRADE = auto()
+    ROLLBACK = auto()
     SHUTDOWN = auto()
     """Talos shuts down for a change of its machine."""
     POWER_CUT = auto()
@@ -305,7 +306,7 @@ class NodeOutage:
     async def _check_upgrade_marker(self, disruption: Disruption, node: Node | None) -> None:
         """Reject a reboot into another version, unless that would block a repair or the upgrade itself."""
         marker = marker_in(node.annotations) if node else None
-        if marker is None or disruption in (Disruption.UPGRADE, *_REMOVALS):
+        if marker is None or disruption in (Disruption.UPGRADE, Disruption.ROLLBACK, *_REMOVALS):
             return
         if disruption in (Disruption.REBOOT, Disruption.WIPE):  # A machine change precedes the upgrade in an update.
             is_unbooted = marker.boot == await (await self._client_pool.client(self._machine)).boot_id()
@@ -336,6 +337,7 @@ class NodeOutage:
                 self._client_pool.credentials,
                 wait_options=self._wait_options,
                 accept_loss=isinstance(self._task, Outage) and self._task.accept_quorum_loss,
+                may_come_up=disruption is not Disruption.ROLLBACK,
             )
 
     async def _hand_over(self, disruption: Disruption) -> None:

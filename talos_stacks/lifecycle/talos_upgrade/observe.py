@@ -1,6 +1,7 @@
 """Observe the state of a node and its Kubernetes Node during a Talos upgrade."""
 
 from dataclasses import replace
+from functools import partial
 
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.clients.talos.decode import installs_unattended
@@ -12,7 +13,6 @@ from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
-from talos_stacks.lifecycle.talos_upgrade.rollback_hint import find_rollback_hint
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
 from talos_stacks.releases.talos_features import has_lifecycle_service
@@ -20,6 +20,8 @@ from talos_stacks.releases.versions import parse_tag
 
 _READY_BACKOFF = replace(FAST_BACKOFF, longest=0.1)
 """The next node waits for this one, and a poll only reads one small resource."""
+_REVERT_HINT = "revert the change and run `talos-stacks up`, which rolls the node back"
+_REPAIR_HINT = "Talos is installed only on a ready node, so repair it first (docs/reference/upgrades.md#rollbacks)"
 
 
 class Observer:
@@ -65,21 +67,16 @@ class Observer:
 
     async def wait_until_ready(self, marker: Marker | None) -> None:
         """Wait until the node has finished booting, and is as ready as before the marker's installation."""
+        hint = _REVERT_HINT if marker and marker.image == self._release.image else _REPAIR_HINT
 
         async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
             if is_ready(await (await self._client()).machine_status(), marker):
                 return None
-            return await READY.check(client_pool, machine)
+            unmet = await READY.check(client_pool, machine)
+            return unmet and replace(unmet, hint=hint)
 
-        async def probe() -> Unmet | None:
-            return await replace(READY, check=check).unmet(self._client_pool, self._machine)
-
-        try:
-            await poll_until(self._machine, probe, replace(self._wait_options, backoff=_READY_BACKOFF))
-        except NotReady as error:
-            previous = marker.previous if marker else ""
-            error.hint += f"; {await find_rollback_hint(self._release, previous, self._client_pool)}"
-            raise
+        probe = partial(replace(READY, check=check).unmet, self._client_pool, self._machine)
+        await poll_until(self._machine, probe, replace(self._wait_options, backoff=_READY_BACKOFF))
 
     async def wait_for_installer(self) -> None:
         """Wait until no installer is running. The probe is an install without an image, which Talos always rejects."""

@@ -230,6 +230,7 @@ class BootSession:
         self.record(JournalEvent.FATAL, why=reason)
         self.stage = "rebooting"
         if self.machine.disk.unproven and (previous := self.machine.disk.roll_back()):
+            self.machine.disk.unproven = False
             self.record(JournalEvent.TURNED_BACK, to=previous.version)
         await self.clock.sleep(durations.FATAL)
         self.end(POWER_CYCLE, actor)

@@ -12,8 +12,7 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 
 BOOT, REBOOT, RESET, UPGRADE, STAGE_UPGRADE = "boot", "reboot", "reset", "upgrade", "stageUpgrade"
-SHUTDOWN, ROLLBACK = "shutdown", "rollback"
-_ALWAYS_PREEMPT = (SHUTDOWN, ROLLBACK)
+SHUTDOWN = "shutdown"
 _PREEMPTED_BY: Mapping[str, tuple[str, ...]] = {
     BOOT: (REBOOT, RESET, UPGRADE),
     REBOOT: (REBOOT,),
@@ -33,9 +32,11 @@ class Sequences:
         self.running = ""
         self.events: list[Event] = []
 
-    def start(self, name: str, actor: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    def start(
+        self, name: str, actor: str, work: Callable[[], Coroutine[Any, Any, None]], *, takes_over: bool = False
+    ) -> None:
         """Start a sequence for the call with ID ``actor``, preempting the running sequence if that is allowed."""
-        if self.running and name not in (*_ALWAYS_PREEMPT, *_PREEMPTED_BY.get(self.running, ())):
+        if self.running and not takes_over and name not in (SHUTDOWN, *_PREEMPTED_BY.get(self.running, ())):
             locked = common_pb2.Error(code=common_pb2.LOCKED, message="locked")
             self._session.record(JournalEvent.LOCKED, sequence=name, running=self.running)
             return self._emit(SequenceEvent(sequence=name, action=SequenceEvent.NOOP, error=locked), actor)

@@ -51,10 +51,12 @@ class SystemDisk:
         return entry
 
     def roll_back(self) -> BootEntry | None:
-        """Make the fallback the default and return it. Return None if there is no fallback."""
+        """Make the fallback the default and return it. Return None if there is no fallback.
+
+        The entries only change places, so a second call returns to the first entry. ``unproven`` stays as it is.
+        """
         if self.fallback:
             self.default, self.fallback = self.fallback, self.default
-            self.unproven = False
             return self.default
         return None
 

@@ -65,6 +65,8 @@ class Commit:
     rotations: int = 0
     patches: tuple[tuple[str, str], ...] = ()
     timeout: int = 600
+    extensions: tuple[str, ...] = ()
+    power_cycle: bool = False
 
     def plan(self, patches: Path):
         (patches / "all").mkdir()
@@ -84,11 +86,13 @@ class Commit:
             "versions": CONTRACT_1_13 | {"talos": self.talos, "kubernetes": self.kubernetes},
             "secrets": {"generate": True, "rotations": {"token": self.rotations}},
             "network": {"nodes": "192.0.2.0/24", "gateway": "192.0.2.254"},
-            "images": {"default": {}},
+            "images": {"default": {"extensions": list(self.extensions)} if self.extensions else {}},
             "manifests": {},
             "rollout": {"workersAtOnce": self.at_once, "timeout": self.timeout},
             "nodes": nodes,
         }
+        if self.power_cycle:
+            cluster["rollout"]["rebootMode"] = "powercycle"
         if "cp2" in self.nodes:
             cluster["endpoint"] = "https://k8s.example.net:6443"
         return make_plan(cluster, patches=patches)

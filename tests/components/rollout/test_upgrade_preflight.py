@@ -29,6 +29,7 @@ class FakeCluster:
         self.snapshots: list[str] = []
         self.interrupted_addresses: set[str] = set()
         self._can_reboot = can_reboot
+        monkeypatch.setattr(etcd, "views", AsyncMock(return_value=[]))
         monkeypatch.setattr(etcd, "wait_for_quorum_check", self._check_quorum)
         monkeypatch.setattr(upgrade_preflight, "pull_installers", self._pull_installers)
         monkeypatch.setattr(upgrade_preflight, "back_up_etcd", self._back_up_etcd)

@@ -140,6 +140,8 @@ async def test_lifecycle_upgrade_needs_pulled_image_and_does_not_reboot(lab: Lab
     assert await boot_id(lab, machine) != before
     await lab.call(machine, "Rollback")
     await wait_for_version(lab, machine, TALOS)
+    await lab.call(machine, "Rollback")
+    await wait_for_version(lab, machine, NEXT_TALOS_PATCH)
 
 
 async def test_pulled_image_needs_no_registry(lab: Lab) -> None:

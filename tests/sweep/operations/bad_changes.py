@@ -100,6 +100,7 @@ CHANGES = {
     "a Talos version stops a kubelet": BadChange(
         _TO_TALOS, _FIXED_TALOS, Defects(kubelet={_TALOS}), _THREE_CONTROL_PLANES
     ),
+    "a Talos version hangs the only control plane": BadChange(_TO_TALOS, _FIXED_TALOS, Defects(boot={_TALOS})),
     "a Kubernetes version stops a kubelet": BadChange(
         _TO_KUBERNETES, _FIXED_KUBERNETES, Defects(kubelet={f"kubelet:{_KUBERNETES}"})
     ),
@@ -139,19 +140,8 @@ def update(world, bad, is_reverted):
         world.monkeypatch.setattr(module, gate.__name__, lambda *_, gate=gate: AsyncMock(gate))
     world.memory.defects = bad.defects
     remedy = _trial(world, stack, bad.start if is_reverted else replace(bad.start, **bad.correction))
-
-    def run_remedy():
-        """An update installs nothing on a node that is not ready, and names the command that boots the old version."""
-        outcome = remedy.run()
-        for machine in world.memory.machines.values():
-            if f"`talosctl -n {machine.address} rollback`" in outcome.result:
-                machine.version = bad.start.talos
-                machine.boot()
-                return remedy.run()
-        return outcome
-
     trial = _trial(world, stack, replace(bad.start, **bad.change))
-    return replace(trial, remedy=replace(remedy, run=run_remedy))
+    return replace(trial, remedy=remedy)
 
 
 def _trial(world, stack, commit):

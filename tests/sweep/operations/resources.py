@@ -13,9 +13,11 @@ from talos_stacks.clients.talos.gen.resources_pb2 import ManifestSpec
 from talos_stacks.clients.talos.kubernetes_images import images, tag
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests, Manifests, Secrets
+from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.talos_access import objects
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
+from talos_stacks.lifecycle.talos_upgrade import rollback
 from talos_stacks.lifecycle_provider.resources import RESOURCES
 from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca
@@ -54,6 +56,16 @@ def delete_membership(world, name, known=None, **fields):
         return resource.delete(state, call)
 
     return world.provider(delete)
+
+
+def roll_back(world, name):
+    memory = populate(world, *size_for(name))
+    machine, failed = memory[name], ("v1.13.9", "")
+    previous, memory.defects.boot, machine.installed = machine.version, {failed[0]}, f"installer:{failed[0]}"
+    machine.boot()
+    task = memory.task(Outage, name)
+    run = world.provider(lambda call: rollback.roll_back(task, failed, call.credentials, call.report))
+    return Trial(run, [Effect(f"{name} runs its previous version", lambda: machine.version == previous)])
 
 
 def retire(world, name, is_ready=True):

@@ -58,13 +58,16 @@ async def _end(call: Call, outcome: str, actor: str) -> None:
 
 
 async def rollback(call: Call) -> machine_pb2.RollbackResponse:
-    """Reboot into the version that was installed before the last upgrade."""
+    """Reboot into the other boot entry, in any stage, and leave the upgrade tag in META.
+
+    Source: Rollback in v1alpha1_server.go and revert in sdboot.go, which are the same from Talos 1.10 to 1.14.
+    """
     previous = call.session.machine.disk.roll_back()
     if previous is None:
-        raise GRPCError(Status.FAILED_PRECONDITION, "there is no previous version to roll back to")
+        raise GRPCError(Status.UNKNOWN, "previous UKI not found")
     call.session.record(JournalEvent.TURNED_BACK, to=previous.version)
     actor = str(uuid.uuid4())
-    call.session.sequences.start(sequences.ROLLBACK, actor, lambda: _end(call, REBOOT, actor))
+    call.session.sequences.start(sequences.REBOOT, actor, lambda: _end(call, REBOOT, actor), takes_over=True)
     return machine_pb2.RollbackResponse(messages=[machine_pb2.Rollback()])
 
 
