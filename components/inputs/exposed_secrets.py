@@ -6,31 +6,33 @@ from functools import partial
 
 import pulumi
 
-from talos_stacks.deployed.known_secrets import DeployedValues
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.deployed.known_findings import KnownFindings
 from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.pulumi_cli.passphrase import empty_passphrase
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state import Resource
 from talos_stacks.restricted_secrets import program_credentials
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.stackfile.values import short_key
 from talos_stacks.utilities.trees import walk
 
 from ..runtime.lost_state import is_rebuilding
+from ..runtime.registry import current_program
 from .plan import Plan, read_stack_file, validation_error
 from .project_folder import project_folder
 
 
-def check_cluster_secrets(plan: Plan, state: DeployedState, resources: Sequence[Resource]) -> None:
+def check_cluster_secrets(plan: Plan, known: KnownFindings, resources: Sequence[Resource]) -> None:
     """Raise ``pulumi.RunError`` for an empty passphrase, a plaintext secret, or a private key in Git."""
+    if current_program().instructions.is_deletion_check or current_program().instructions.is_rehearsal_base:
+        return
     topology = plan.topology
-    lookups = dict.fromkeys(plan.secrets, DeployedValues(plan, state, StateIndex(resources)).has_value)
+    lookups = dict.fromkeys(plan.secrets, known.values.has_value)
     lookups |= dict.fromkeys(program_credentials(topology), partial(_is_in_state, resources))
     if is_rebuilding(plan.config):  # The cluster runs, but no state says with which values.
         lookups = {}
-    is_deployed = bool(state.nodes) or is_rebuilding(plan.config)
+    is_deployed = bool(known.state.nodes) or is_rebuilding(plan.config)
     found = _find_in_stack_file(plan.config, lookups, is_deployed=is_deployed)
     found += ((finding, is_deployed) for finding in keys_in_git(project_folder(), topology.secrets.import_from))
     _report((finding, is_known) for finding, is_known in found if not is_waived(topology, finding))

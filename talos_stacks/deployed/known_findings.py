@@ -52,9 +52,9 @@ class KnownFindings:
         if finding.check not in SCOPES or not self.state.nodes:
             return bool(self.state.nodes)
         if finding.check == secrets.IN_PLAINTEXT:
-            return self._values.has_secrets_of(finding)
+            return self.values.has_secrets_of(finding)
         if finding.check == manifests.READABLE_SECRET:
-            return self._has_talos_access and self._values.has_secrets_of(finding)
+            return self._has_talos_access and self.values.has_secrets_of(finding)
         written_once = {patch.file for patch in self.plan.bootstrap_manifests}
         if self.state.is_bootstrapped and finding.location.file in written_once:
             return True
@@ -86,7 +86,8 @@ class KnownFindings:
         return bool(running)
 
     @cached_property
-    def _values(self) -> DeployedValues:
+    def values(self) -> DeployedValues:
+        """The values that are deployed."""
         return DeployedValues(self.plan, self.state, self.resources)
 
     @property

@@ -11,11 +11,13 @@ import yaml
 from talos_stacks.components.inputs.exposed_secrets import check_cluster_secrets
 
 from talos_stacks import Cluster, ClusterArgs, Foundation, load_stack
+from talos_stacks.deployed.known_findings import KnownFindings
 from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
 from talos_stacks.lifecycle.snapshots.keys import new_identity
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.simulator.lab.passphrase import Passphrase
 from tests.components.mocked import run_program
 from tests.versions import DEFAULT
@@ -77,7 +79,8 @@ def preview(project, *, login=None, cluster=STACK, state=None, **top):
         if state is None:
             Cluster("two", args)
         else:
-            check_cluster_secrets(args.validate(), Mock(nodes={"cp-1": Mock(text=state)}), [])
+            plan = args.validate()
+            check_cluster_secrets(plan, KnownFindings(plan, Mock(nodes={"cp-1": Mock(text=state)}), StateIndex()), [])
 
     run_program(program, stack="two", preview=True, secrets={"talos-stacks:login": LOGIN})
 
