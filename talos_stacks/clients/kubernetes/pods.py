@@ -25,7 +25,7 @@ _PREEMPTION = re.compile(r"(?: no new claims to deallocate,)? preemption: .*")
 
 async def all_pods(client: Client) -> list[Pod]:
     """Return the pods of all namespaces."""
-    return list((await client.get("/api/v1/pods"))["items"])
+    return [pod async for pod in list_items(client, "/api/v1/pods", _PAGE_SIZE)]
 
 
 async def pods_on(client: Client, node: str) -> list[Pod]:
@@ -35,12 +35,12 @@ async def pods_on(client: Client, node: str) -> list[Pod]:
 
 
 async def host_path_users(client: Client) -> dict[str, list[str]]:
-    """Return the pods that mount each path of their node, as ``namespace/name``."""
+    """Return the names of the pods that mount each path of their node."""
     users: dict[str, list[str]] = {}
-    async for pod in list_items(client, "/api/v1/pods", _PAGE_SIZE):
-        for volume in (pod["spec"].get("volumes") or ()) if is_active(pod) else ():
+    for pod in filter(is_active, await all_pods(client)):
+        for volume in pod["spec"].get("volumes") or ():
             if path := (volume.get("hostPath") or {}).get("path"):
-                users.setdefault(path, []).append(f"{pod['metadata']['namespace']}/{pod['metadata']['name']}")
+                users.setdefault(path, []).append(name_of(pod))
     return users
 
 
