@@ -2,9 +2,11 @@ import json
 import os
 import shutil
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from talos_stacks.cli.project import revisions
 from talos_stacks.machineconfig.checks import CHECKS
 from tests.cli.support import ROOT, Run
 from tests.documents import document
@@ -50,6 +52,19 @@ def test_predicted_failure_is_a_warning_only_if_the_deployed_revision_has_it(che
     add_volume("new")
     code, out, _ = run("check", "--stack", "lab", "--from-rev", "HEAD")
     assert code == 2 and "volume new" in out and "volume old" not in out
+
+
+def test_deployed_revision_is_extracted_once_for_all_stacks(checkout: Path, run: Run, monkeypatch) -> None:
+    provisioning = {"diskSelector": {"match": "system_disk"}, "minSize": "1GiB"}
+    volume = document("UserVolumeConfig", name="old", provisioning=provisioning)
+    (checkout / "patches/all/70-old.yaml").write_text(volume)
+    (checkout / "Pulumi.copy.yaml").write_text((checkout / "Pulumi.lab.yaml").read_text())
+    git(checkout, "init", "--quiet")
+    commit(checkout)
+    monkeypatch.setattr(revisions, "tree", Mock(wraps=revisions.tree))
+    _, _, err = run("check", "--from-rev", "HEAD")
+    assert len({line.split(":")[1] for line in err.splitlines() if "[no-room]" in line}) > 1
+    assert revisions.tree.call_count == 1
 
 
 def test_finding_shows_file_line_nodes_and_hint(checkout: Path, run: Run) -> None:

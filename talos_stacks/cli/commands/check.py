@@ -3,6 +3,7 @@
 import argparse
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
@@ -104,7 +105,9 @@ def run(options: argparse.Namespace) -> int:
     if options.list or options.rules:
         return _list_checks(options)
     folder = resolve_project(options)
-    results = [_read_and_check(name, folder, options) for name in selected_stack_names(options)]
+    with ExitStack() as cleanup:
+        revision = cache(lambda: cleanup.enter_context(revisions.tree(folder, options.from_rev)))
+        results = [_read_and_check(name, folder, revision, options) for name in selected_stack_names(options)]
     project_findings, project_warnings = ((), ()) if options.stack else _check_project(results, folder / "patches")
     results = [
         replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))
@@ -159,8 +162,8 @@ def _list_checks(options: argparse.Namespace) -> int:
     return 0
 
 
-def _read_and_check(name: str, folder: Path, options: argparse.Namespace) -> StackResult:
-    known = cache(lambda: _findings_in_revision(name, folder, options.from_rev) if options.from_rev else set())
+def _read_and_check(name: str, folder: Path, revision: Callable[[], Path], options: argparse.Namespace) -> StackResult:
+    known = cache(lambda: _findings_in_revision(name, revision()) if options.from_rev else set())
     try:
         file = read(name, folder)
         result = check_stack(
@@ -175,13 +178,12 @@ def _read_and_check(name: str, folder: Path, options: argparse.Namespace) -> Sta
     return replace(result, warnings=tuple(map(file.locate, result.warnings)))
 
 
-def _findings_in_revision(name: str, folder: Path, revision: str) -> set[str]:
-    """Return the keys of a stack's findings in a Git revision. Raises CliError."""
-    with revisions.tree(folder, revision) as old:
-        try:
-            findings = check_stack(read(name, old)).findings if name in stackfile.names(old) else ()
-        except StackFileError:  # such a stack was not deployed
-            return set()
+def _findings_in_revision(name: str, folder: Path) -> set[str]:
+    """Return the keys of a stack's findings in the files of a Git revision."""
+    try:
+        findings = check_stack(read(name, folder)).findings if name in stackfile.names(folder) else ()
+    except StackFileError:  # such a stack was not deployed
+        return set()
     return {finding_key(part) for finding in findings for part in by_node(finding)}
 
 
