@@ -5,7 +5,7 @@ The record is in the outputs of ``MachineSecrets``, which an update stores befor
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -28,7 +28,7 @@ class ChangeRecord:
 
     @classmethod
     def of(cls, state: StateIndex) -> "ChangeRecord":
-        """Read a state."""
+        """Read a state. Without its key, there are no earlier values."""
         outputs = state.cluster.outputs(tokens.MACHINE_SECRETS)
         return cls(
             earlier=outputs.get(_EARLIER) or {},
@@ -36,10 +36,9 @@ class ChangeRecord:
             kept=outputs.get(_KEPT) or {},
         )
 
-    @property
-    def outputs(self) -> dict[str, Any]:
-        """The outputs that store the record. An empty record has none."""
-        outputs = {_EARLIER: self.earlier, _IS_COMPLETE: self.is_complete, _KEPT: self.kept}
+    def outputs(self, encrypt: Callable[[Any], Any]) -> dict[str, Any]:
+        """Return the outputs that store the record, if any. A digest would confirm the guess of a weak secret."""
+        outputs = {_EARLIER: self.earlier and encrypt(self.earlier), _IS_COMPLETE: self.is_complete, _KEPT: self.kept}
         return {name: value for name, value in outputs.items() if value}
 
     def can_return_to(self, subject: str, value: object) -> bool:

@@ -22,7 +22,9 @@ from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, KNOWN_FINDINGS, TARGETS, BegunUpdate, Targets
+from talos_stacks.pulumi_state.change_record import ChangeRecord
 from talos_stacks.pulumi_state.release import WRITTEN_BY
+from talos_stacks.pulumi_state.secrets import conceal
 from tests.components.mocked import requests
 from tests.deployed import unfinished
 from tests.deployed.unfinished import AUTHORITY, PLAN, TARGET, WORKER
@@ -272,3 +274,14 @@ async def test_unfinished_import_keeps_its_guards_without_import_from(program, i
     stored = {tokens.MACHINE_SECRETS: holder.register_outputs.call_args.args[0], tokens.SECRETS: {}}
     resources = [{"urn": f"urn:pulumi:a::b::{kind}::c", "type": kind, "outputs": stored[kind]} for kind in stored]
     assert may_find_running_nodes(TOPOLOGY, DeployedState.of(StateIndex(resources))) is is_imported
+
+
+async def test_digests_of_earlier_values_are_stored_as_a_secret_and_read_in_both_forms(program):
+    record = ChangeRecord().with_earlier("cluster.secret", "hunter2")
+    await begin(program, replace(STATE, record=record))
+    stored = program.stored["earlierValues"]
+    assert await stored.is_secret()
+    digests = await stored.future()
+    for value in (digests, conceal(digests)):
+        secrets = entry(tokens.CLUSTER, tokens.MACHINE_SECRETS, outputs={"earlierValues": value})
+        assert ChangeRecord.of(StateIndex([entry(tokens.CLUSTER), secrets])).can_return_to("cluster.secret", "hunter2")
