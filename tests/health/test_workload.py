@@ -122,6 +122,7 @@ async def test_longhorn_needs_replicas_that_are_newer_than_their_pods(
         ({}, {"metadata": {"deletionTimestamp": LATER}}, "pod db-1 is not ready"),
         ({}, {"status": {"podIP": "10.244.0.2"}}, "its status is older than pod db-1"),
         ({"readyInstances": None, "conditions": [{"type": "cnpg.io/hibernation", "status": "True"}]}, {}, ""),
+        ({"readyInstances": None, "conditions": [{"type": "cnpg.io/hibernation", "reason": "DeletingPods"}]}, {}, ""),
     ],
 )
 async def test_postgres_needs_a_status_that_matches_its_pods(status: Json, pod: Json, problem: str) -> None:

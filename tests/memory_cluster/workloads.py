@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from functools import cache
 
 from talos_stacks.clients.kubernetes.pods import is_ready, ready_seconds
+from tests.memory_cluster.rolling_updates import RollingUpdate
 
 OPERATOR = "example.net/v1"
 """The API version of every kind that Kubernetes does not have."""
@@ -37,6 +38,7 @@ class Workloads:
         self._kubernetes = cluster.kubernetes
         self._controllers = []
         self._bare_pods = []
+        self._updates = {}  # by the name of the controller
         self._started = {}  # the boot and the time of each pod's container, by UID
         self._numbers = itertools.count(1)
         self.capacity = 110
@@ -72,6 +74,17 @@ class Workloads:
         """Change a controller's spec. A new template of a Deployment is a new revision."""
         controller["spec"].update(spec)
         controller["metadata"]["generation"] += 1
+
+    def roll(self, controller, limits=None, **pod_spec):
+        """Begin a rolling update with these ``rollingUpdate`` fields. Without a new pod spec, it is a restart."""
+        update = RollingUpdate(self._kubernetes, controller, lambda: self.pods_of(controller), limits or {})
+        update.add_revision(_digest(controller["spec"]["template"])[:10])
+        restart = {"annotations": {"kubectl.kubernetes.io/restartedAt": str(self._cluster.clock.now)}}
+        self.update(
+            controller, template={"metadata": restart, "spec": controller["spec"]["template"]["spec"] | pod_spec}
+        )
+        update.add_revision(_digest(controller["spec"]["template"])[:10])
+        self._updates[controller["metadata"]["name"]] = update
 
     def delete(self, controller):
         self._controllers.remove(controller)
@@ -127,12 +140,15 @@ class Workloads:
                 if seconds := controller["spec"].get("minReadySeconds"):
                     counts["availableReplicas"] = sum(is_ready(pod) and ready_seconds(pod) >= seconds for pod in pods)
                 controller["status"] = {key: count for key, count in counts.items() if count}
+            if self.is_manager_running and (update := self._updates.get(controller["metadata"]["name"])):
+                update.report()
 
     def _control(self, controller):
-        owner = _owner(controller)
+        owner, update = _owner(controller), self._updates.get(controller["metadata"]["name"])
+        replaced = update.outdated() if update else ()
         for pod in self.pods_of(controller):
             is_orphan = pod["spec"].get("nodeName") not in (None, *self._kubernetes.nodes)
-            if is_orphan or pod["metadata"]["ownerReferences"] != [owner]:
+            if is_orphan or pod in replaced or (pod["metadata"]["ownerReferences"] != [owner] and not update):
                 self._remove(pod)
         pods = self.pods_of(controller)
         if controller["kind"] == "DaemonSet":
@@ -164,6 +180,9 @@ class Workloads:
         )
         pod["spec"] = controller["spec"]["template"]["spec"] | spec
         pod["status"] = {"phase": "Pending"}
+        pod["metadata"]["creationTimestamp"] = _timestamp(int(time.time()))
+        if update := self._updates.get(name):
+            update.label(pod)
 
     def _remove(self, pod):
         del self._kubernetes.pods[pod["metadata"]["name"]]

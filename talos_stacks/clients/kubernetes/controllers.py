@@ -1,4 +1,4 @@
-"""Read the controller of a pod, and list that controller's pods, whatever its kind."""
+"""Read the controller of a pod, whatever its kind: how many ready pods it needs, and which pods it has."""
 
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
@@ -11,7 +11,7 @@ _PAGE = 250  # objects
 _PODS = Resource("/api/v1", "pods", namespaced=True)
 _APPS = {
     kind: Resource("/apis/apps/v1", f"{kind.lower()}s", namespaced=True)
-    for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
+    for kind in ("ControllerRevision", "DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
 }
 _OPERATORS = {
     "In": "{key} in ({values})",
@@ -21,6 +21,7 @@ _OPERATORS = {
 }
 _VM_INSTANCE = ("kubevirt.io", "VirtualMachineInstance")
 _SHARE_MANAGER = ("longhorn.io", "ShareManager")
+_DATABASE = ("postgresql.cnpg.io", "Cluster")
 SERVER_KINDS = frozenset({_VM_INSTANCE, _SHARE_MANAGER})
 """The groups and kinds whose pods have the restart policy Never only because their operator replaces a failed pod."""
 
@@ -44,12 +45,24 @@ def controllers_of(pod: Pod) -> list[Reference]:
     return [direct]
 
 
+def revision_of(pod: Pod) -> str:
+    """Return the hash of the template from which a pod was created. A StatefulSet puts its own name before it."""
+    labels = pod["metadata"].get("labels") or {}
+    return str(labels.get("pod-template-hash") or labels.get("controller-revision-hash")).rpartition("-")[2]
+
+
 @dataclass(frozen=True)
 class Controller:
     """A controller as it is now. Kinds of operators have only some of these fields."""
 
     reference: Reference
     found: Object
+
+    @classmethod
+    def of(cls, found: Object, group: str = "apps") -> "Controller":
+        """Return the controller that an object with a kind is."""
+        metadata = found["metadata"]
+        return cls(Reference(found["kind"], metadata.get("namespace", ""), metadata.get("name", ""), group), found)
 
     @property
     def spec(self) -> Object:
@@ -58,15 +71,38 @@ class Controller:
 
     @property
     def wanted(self) -> int | None:
-        """How many pods it wants, if it says so. CloudNativePG calls them instances, and Strimzi lists them."""
-        if (self.reference.group, self.found.get("kind")) == ("kubevirt.io", "VirtualMachine"):
+        """How many pods it wants now, if it says so. CloudNativePG calls them instances, and Strimzi lists them."""
+        kind = self.reference.group, self.found.get("kind")
+        if kind == ("kubevirt.io", "VirtualMachine"):
             return int(self._is_vm_wanted)
-        if (self.reference.group, self.found.get("kind")) == _SHARE_MANAGER:
+        if kind == _SHARE_MANAGER:
             return int(self._status.get("state") != "stopped")  # It stops once no pod uses its volume.
+        if kind == _DATABASE and self._is_database_stopped:
+            return 0
         if isinstance(pods := self.spec.get("pods"), list):
             return len(pods)
         counts = (self.spec.get("replicas"), self.spec.get("instances"))
         return next((count for count in counts if isinstance(count, int)), None)
+
+    def needed(self, before: int) -> int:
+        """Return how many ready pods it needs now, if it had ``before`` of them before a change."""
+        return before if self.wanted is None else min(before, self.wanted)
+
+    @property
+    def size(self) -> int:
+        """How many pods a built-in kind has once its rollout is complete."""
+        return self.reported_pods if self.reference.kind == "DaemonSet" else int(self.spec.get("replicas", 1))
+
+    @property
+    def strategy(self) -> Object:
+        """How a built-in kind replaces its pods."""
+        found = self.spec.get("strategy") or self.spec.get("updateStrategy")
+        return found if found and self.reference.group == "apps" else {}
+
+    @property
+    def partition(self) -> int:
+        """How many pods of a StatefulSet keep their old template on purpose."""
+        return int((self.strategy.get("rollingUpdate") or {}).get("partition", 0))
 
     @property
     def reported_ready(self) -> int:
@@ -76,7 +112,7 @@ class Controller:
     @property
     def reported_available(self) -> int:
         """How many pods its status reports as ready for `min_ready_seconds`."""
-        return self._reported("availableReplicas")
+        return self._reported("availableReplicas", "numberAvailable")
 
     @property
     def min_ready_seconds(self) -> int:
@@ -84,15 +120,14 @@ class Controller:
         return int(self.spec.get("minReadySeconds") or 0) if self.reference.group == "apps" else 0
 
     @property
-    def revision(self) -> str:
-        """A value that changes when its owners edit its spec, or create it again."""
-        metadata = self.found.get("metadata") or {}
-        return f"{metadata.get('uid')}/{metadata.get('generation')}"
+    def reported_updated(self) -> int:
+        """How many pods its status reports with the newest template. The other counts include old pods."""
+        return self._reported("updatedReplicas", "updatedNumberScheduled")
 
     @property
     def reported_pods(self) -> int:
         """How many pods its status reports, ready or not."""
-        return max(self._reported("replicas"), self.reported_ready)
+        return self._reported("replicas", "desiredNumberScheduled", "readyReplicas")
 
     @property
     def selector(self) -> str:
@@ -111,13 +146,25 @@ class Controller:
     def _is_vm_wanted(self) -> bool:
         """A VM that always runs is Stopped for a moment between two instances. A paused VM has no ready pod."""
         state = self._status.get("printableStatus")
-        if state == "Stopped":
+        if state in ("Stopping", "Stopped"):
             return self.spec.get("runStrategy") == "Always" or self.spec.get("running") is True
         return state != "Paused"
 
-    def _reported(self, name: str) -> int:
-        count = self._status.get(name)
-        return count if isinstance(count, int) else 0
+    @property
+    def _is_database_stopped(self) -> bool:
+        """The annotation that asks for hibernation is not enough, because an unhealthy Cluster does not obey it.
+
+        The condition is false until the last pod is gone (pkg/reconciler/hibernation/status.go). A fenced Cluster keeps
+        its pods, but they run no database.
+        """
+        for condition in self._status.get("conditions") or ():
+            is_stopping = condition.get("reason") in ("DeletingPods", "WaitingPodsDeletion")
+            if condition.get("type") == "cnpg.io/hibernation" and (is_stopping or condition.get("status") == "True"):
+                return True
+        return '"*"' in (self.found["metadata"].get("annotations") or {}).get("cnpg.io/fencedInstances", "")
+
+    def _reported(self, *names: str) -> int:
+        return max((count for count in map(self._status.get, names) if isinstance(count, int)), default=0)
 
 
 class Controllers:
@@ -157,4 +204,15 @@ class Controllers:
     async def of_kind(self, kind: str) -> AsyncIterator[Controller]:
         """Yield the controllers of a kind in the group apps, in all namespaces."""
         async for found in list_items(self._client, _APPS[kind].path(), _PAGE):
-            yield Controller(Reference(kind, found["metadata"]["namespace"], found["metadata"]["name"], "apps"), found)
+            yield Controller.of({**found, "kind": kind})
+
+    async def revisions(self, controller: Controller) -> dict[str, Object]:
+        """Return the pod spec of each template that a built-in kind has had, by its hash. The newest is the last."""
+        reference, history = controller.reference, []
+        path = _APPS["ReplicaSet" if reference.kind == "Deployment" else "ControllerRevision"].path(reference.namespace)
+        async for item in list_items(self._client, path, _PAGE, labelSelector=controller.selector):
+            if reference in controllers_of(item):
+                annotations = item["metadata"].get("annotations") or {}
+                number = int(item.get("revision") or annotations.get("deployment.kubernetes.io/revision", 0))
+                history.append((number, item["metadata"]["name"], item.get("data", item)["spec"]["template"]["spec"]))
+        return {name.rpartition("-")[2]: spec for _, name, spec in sorted(history)}

@@ -13,6 +13,8 @@ async def last_warning(client: Client, obj: Object) -> str:
     """Return the reason and the message of the latest warning, or an empty string. Raises KubernetesError."""
     metadata = obj["metadata"]
     path = f"/api/v1/namespaces/{metadata.get('namespace', 'default')}/events"
-    events = (await client.get(path, fieldSelector=f"involvedObject.uid={metadata.get('uid')},type=Warning"))["items"]
+    # The kubelet records the events of a static pod under its own UID, which the mirror pod has in this annotation.
+    uid = (metadata.get("annotations") or {}).get("kubernetes.io/config.mirror") or metadata.get("uid")
+    events = (await client.get(path, fieldSelector=f"involvedObject.uid={uid},type=Warning"))["items"]
     latest = max(events, key=lambda event: event.get("lastTimestamp") or event.get("eventTime") or "", default=None)
     return f"{latest.get('reason')}: {_SANDBOX.sub('', str(latest.get('message')))}" if latest else ""

@@ -76,6 +76,11 @@ def ready_seconds(pod: Pod) -> float:
     return min((time.time() - datetime.fromisoformat(str(since)).timestamp() for since in times), default=math.inf)
 
 
+def age_seconds(pod: Pod) -> float:
+    """Return how long ago a pod was created."""
+    return time.time() - datetime.fromisoformat(pod["metadata"]["creationTimestamp"]).timestamp()
+
+
 def is_failing(pod: Pod) -> bool:
     """Return whether a container of a pod has crashed or cannot be created, which is more than a slow start."""
     return bool(failure(pod)) or is_in_crash_loop(pod)

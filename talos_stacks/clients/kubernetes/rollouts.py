@@ -8,15 +8,10 @@ from talos_stacks.clients.kubernetes import pods
 from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers
 from talos_stacks.clients.kubernetes.nodes import nodes
-from talos_stacks.clients.kubernetes.objects import Object, Reference
+from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.findings import join_names
 
-_COUNTS = {
-    # Status fields for the existing, updated and available pods. Each counts old pods too, except the second.
-    "Deployment": ("replicas", "updatedReplicas", "availableReplicas"),
-    "DaemonSet": ("desiredNumberScheduled", "updatedNumberScheduled", "numberAvailable"),
-    "StatefulSet": ("replicas", "updatedReplicas", "availableReplicas"),
-}
+_KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 
 
 async def count_unavailable_nodes(client: Client) -> int | None:
@@ -29,7 +24,7 @@ async def count_unavailable_nodes(client: Client) -> int | None:
 def has_rolling_update(workload: Object) -> bool:
     """Return whether changing this object starts a rolling update of pods."""
     strategy = (workload.get("spec") or {}).get("updateStrategy") or {}
-    return workload.get("kind") in _COUNTS and not workload["spec"].get("paused") and strategy.get("type") != "OnDelete"
+    return workload.get("kind") in _KINDS and not workload["spec"].get("paused") and strategy.get("type") != "OnDelete"
 
 
 async def read_pending_reason(client: Client, path: str, *, down: int, require_available: bool) -> str:
@@ -57,9 +52,9 @@ async def read_pending_reason(client: Client, path: str, *, down: int, require_a
 async def _count_stranded_pods(client: Client, workload: Object) -> int:
     """Return how many of a workload's pods have no ready Node to run on, or 0 if another pod is to blame too."""
     ready = {node.name for node in await nodes(client) if node.ready}
-    reference = Reference(workload["kind"], workload["metadata"]["namespace"], workload["metadata"]["name"], "apps")
+    controller = Controller.of(workload)
     stranded = 0
-    async for pod in Controllers(client).pods(reference, Controller(reference, workload).selector):
+    async for pod in Controllers(client).pods(controller.reference, controller.selector):
         if pods.is_finished(pod):
             continue
         node = pod["spec"].get("nodeName")
@@ -83,9 +78,10 @@ def pending_reason(workload: Object, *, down: int, require_available: bool) -> s
     kind, status = workload["kind"], workload.get("status") or {}
     if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):
         return "its controller has not observed the change yet"
-    existing, updated, available = (int(status.get(key) or 0) for key in _COUNTS[kind])
-    desired = existing if kind == "DaemonSet" else int(workload["spec"].get("replicas", 1))
-    kept = min(_partition(workload), desired)
+    controller = Controller.of(workload)
+    existing, updated, available = controller.reported_pods, controller.reported_updated, controller.reported_available
+    desired = controller.size
+    kept = min(controller.partition, desired)
     if updated < desired - kept - down:
         reason = f"{updated} of {desired - kept} pods are updated"
         if kind == "StatefulSet" and available < existing:
@@ -97,9 +93,3 @@ def pending_reason(workload: Object, *, down: int, require_available: bool) -> s
     if require_available and available < desired - down:
         return f"{available} of {desired} pods are available"
     return ""
-
-
-def _partition(workload: Object) -> int:
-    """Return how many pods of a StatefulSet keep their old template on purpose."""
-    strategy = workload["spec"].get("updateStrategy") or {}
-    return int((strategy.get("rollingUpdate") or {}).get("partition", 0))

@@ -14,6 +14,7 @@ from talos_stacks.clients.kubernetes.placement import is_pinned
 from talos_stacks.clients.kubernetes.pods import Pod, has_negative_priority, is_serving, pods_on
 from talos_stacks.clients.kubernetes.volumes import has_local_volume
 from talos_stacks.health.workload.counting import count_pods, is_long_running
+from talos_stacks.health.workload.rolling_update import read_update
 
 T = TypeVar("T")
 
@@ -34,8 +35,7 @@ class Baseline:
     """A controller before a change, and the number of its ready pods that have to come back.
 
     ``selector`` finds the pods of an operator's kind. Without ``has_count``, the controller does not say how many pods
-    it wants, so only its pods show that. Once a workload has come back, ``revision`` tells whether its owners
-    have changed it since.
+    it wants, so only its pods show that. ``revision`` is None until the workload has come back.
     """
 
     controller: Reference
@@ -116,8 +116,11 @@ class _BaselineReader:
         if lost == len(pods):
             return None
         selector = "" if controller.selector else _labels_naming(reference, pods[0])
-        count = await count_pods(self._controllers, controller, selector, local)
-        return Baseline(reference, max(count.ready, len(pods)) - lost, controller.wanted is not None, selector)
+        ready = (await count_pods(self._controllers, controller, selector, local)).ready
+        update = await read_update(self._controllers, controller)
+        if update and update.is_moving:  # Its new pods would otherwise make up for those that the change breaks.
+            ready = min(controller.size, ready + sum("nodeName" in pod["spec"] for pod in update.missing))
+        return Baseline(reference, max(ready, len(pods)) - lost, controller.wanted is not None, selector)
 
     async def _read_controller(self, reference: Reference) -> Controller | None:
         """An operator's kind can be unreadable while its pods work, as when its conversion webhook is down."""

@@ -8,6 +8,8 @@ from talos_stacks.clients.kubernetes.pods import Pod, is_active, is_ready, is_se
 
 MAX_COUNTED = 10
 """Above this number of ready pods, a controller's own count is used. It can lag, but its pods may fill the cluster."""
+Doubt = Callable[[Pod], Awaitable[str]]
+"""Returns why a pod's Ready condition is out of date, which only a change can have caused."""
 
 
 @dataclass(frozen=True)
@@ -34,28 +36,24 @@ def is_long_running(pod: Pod) -> bool:
     return pod["spec"].get("restartPolicy", "Always") == "Always" or not kinds.isdisjoint(SERVER_KINDS)
 
 
+async def is_counted(pod: Pod, doubt: Doubt | None) -> bool:
+    """Return whether a pod counts as ready."""
+    return is_serving(pod) and not (doubt and await doubt(pod))
+
+
 async def count_pods(
-    controllers: Controllers,
-    controller: Controller,
-    selector: str,
-    local: Sequence[Pod],
-    doubt: Callable[[Pod], Awaitable[str]] | None = None,
+    controllers: Controllers, controller: Controller, selector: str, local: Sequence[Pod], doubt: Doubt | None = None
 ) -> PodCount:
     """Count a controller's ready pods. Raises KubernetesError.
 
-    Args:
-        controllers: Lists the pods.
-        controller: Whose pods are counted.
-        selector: Finds the pods of an operator's kind.
-        local: The controller's pods on the changed node.
-        doubt: Returns why a pod's Ready condition is out of date, which only a change can have caused.
+    ``selector`` finds the pods of an operator's kind, and ``local`` are the controller's pods on the changed node.
     """
     is_complete = controller.reported_ready <= MAX_COUNTED
     listed = local
     if is_complete:
         listed = [pod async for pod in controllers.pods(controller.reference, controller.selector or selector)]
     pods = [pod for pod in listed if is_long_running(pod) and is_active(pod)]
-    unready = [pod for pod in pods if not is_serving(pod) or (doubt and await doubt(pod))]
+    unready = [pod for pod in pods if not await is_counted(pod, doubt)]
     ready = len(pods) - len(unready)
     if not is_complete:  # Correct the status by what is known about the pods on this node.
         wrongly_ready = sum(map(is_ready, unready))

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes.controllers import Controller
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.health.workload.copies import Copies, find_instances, find_osds, find_replicas, is_replica_usable
 from talos_stacks.health.workload.selection import CheckError, field_of, reference, select, true_condition
@@ -101,8 +102,8 @@ async def _check_postgres(client: Client, clusters: Sequence[Object]) -> Problem
 
 
 def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -> str:
-    status, wanted = cluster.get("status") or {}, field_of(cluster, "spec.instances")
-    if true_condition(cluster, "cnpg.io/hibernation"):
+    status, wanted = cluster.get("status") or {}, Controller.of(cluster, "postgresql.cnpg.io").wanted
+    if not wanted:
         return ""
     if status.get("readyInstances", 0) != wanted:
         return f"status.readyInstances is {status.get('readyInstances', 0)}, not {wanted}"

@@ -28,12 +28,14 @@ from talos_stacks.clients.kubernetes.pods import (
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.findings import plural
 from talos_stacks.health.workload.baseline import Baseline, gather_few
-from talos_stacks.health.workload.counting import count_pods, is_long_running
+from talos_stacks.health.workload.counting import count_pods, is_counted, is_long_running
+from talos_stacks.health.workload.rolling_update import read_update
 from talos_stacks.utilities.masking import masked_line
 from talos_stacks.utilities.once import Once
 
 _MAX_MESSAGE = 200  # characters
 _MAX_SEARCHED = 250  # pods
+_RETURNED = "returned"
 
 
 @dataclass(frozen=True)
@@ -102,7 +104,7 @@ NO_NODE = ChangedNode("", "", None, _no_containers)
 class ShortfallSearch:
     """One poll. Methods raise KubernetesError and TalosError.
 
-    ``returned`` has the baselines that are met, each with the revision of its controller.
+    ``returned`` has the baselines that are met. None is lowered, because a workload can be scaled up again.
     """
 
     def __init__(self, api: Client, changed: ChangedNode) -> None:
@@ -110,14 +112,13 @@ class ShortfallSearch:
         self._changed = changed
         self._controllers = Controllers(api)
         self._containers = Once(changed.containers)
+        self._names = {changed.old_name, changed.node.name if changed.node else ""} - {""}
         self._local_pods: list[Pod] = []
         self.returned: list[Baseline] = []
 
     async def find(self, baselines: Collection[Baseline]) -> list[Shortfall]:
         """Return the shortfalls, those of DaemonSets first, because other pods may need them."""
-        node = self._changed.node
-        names = {self._changed.old_name, node.name} if node else {self._changed.old_name}
-        self._local_pods = [pod for name in filter(None, names) for pod in await pods_on(self._api, name)]
+        self._local_pods = [pod for name in self._names for pod in await pods_on(self._api, name)]
         ordered = sorted(baselines, key=lambda baseline: (not baseline.is_per_node, baseline.controller))
         shortfalls = filter(None, await gather_few(map(self._check, ordered)))
         # The record of an earlier run can list placeholders, and a workload can get a lower priority at any time.
@@ -139,8 +140,8 @@ class ShortfallSearch:
     async def _check(self, baseline: Baseline) -> Shortfall | None:
         local = [pod for pod in self._local_pods if baseline.controller in controllers_of(pod)]
         controller = await self._read_controller(baseline)
-        if controller is None or baseline.revision not in (None, controller.revision):
-            return None  # Its owners have deleted it, or have changed it after it came back.
+        if controller is None:
+            return None  # Its owners have deleted it.
         if baseline.is_per_node:
             return await self._check_node(baseline, controller, local)
         counted = controller if baseline.has_count else Controller(baseline.controller, {})
@@ -148,15 +149,22 @@ class ShortfallSearch:
         ready, unready = count.ready, count.unready
         if counted.min_ready_seconds and not count.is_complete:
             ready = min(ready, counted.reported_available)
-        needed = min(baseline.ready, len(count.pods) if counted.wanted is None else counted.wanted)
-        if ready >= needed:
-            self.returned.append(replace(baseline, ready=needed, revision=controller.revision))
+        needed = min(baseline.ready, len(count.pods)) if counted.wanted is None else counted.needed(baseline.ready)
+        if ready >= needed or await self._is_short_by_update(baseline, counted):
+            self.returned.append(replace(baseline, revision=_RETURNED))
             return None
         if not unready and not count.is_complete:
             culprit = await self._search_unready_pod(counted, counted.selector or baseline.selector)
             unready = [culprit] if culprit else []
         waiting_for = f"{baseline.controller} to have {plural(needed, 'ready pod')}"
         return Shortfall(baseline, waiting_for, f"it has {ready}", unready, counted, ready)
+
+    async def _is_short_by_update(self, baseline: Baseline, controller: Controller) -> bool:
+        """Until a workload has come back, a new pod that is stuck may be the first to meet the changed node."""
+        update = await read_update(self._controllers, controller, partial(self._doubt, controller))
+        if update is None or not update.is_to_blame:
+            return False
+        return baseline.revision is not None or update.clears(self._names, self._changed.node)
 
     async def _read_controller(self, baseline: Baseline) -> Controller | None:
         """A static pod has no controller. One that states no count is judged by its pods, even if it is unreadable."""
@@ -188,8 +196,9 @@ class ShortfallSearch:
         if not name:
             return None
         pods = [pod for pod in local if node and pod["spec"]["nodeName"] == node.name]
-        if any([is_serving(pod) and not await self._doubt(controller, pod) for pod in pods]):
-            self.returned.append(replace(baseline, selector=controller.selector, revision=controller.revision))
+        has_pod = any([await is_counted(pod, partial(self._doubt, controller)) for pod in pods])
+        if has_pod or (baseline.revision is not None and await self._is_short_by_update(baseline, controller)):
+            self.returned.append(replace(baseline, selector=controller.selector, revision=_RETURNED))
             return None
         if baseline.controller.kind == "Pod":
             return Shortfall(baseline, f"static {baseline.controller} to be ready", "it is not", pods) if pods else None

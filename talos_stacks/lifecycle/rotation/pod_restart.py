@@ -151,7 +151,7 @@ async def _advance(api: Client, workload: _Workload, publication: Publication) -
     if controller is None:
         return False
     pods = publication.relevant([pod async for pod in controllers.pods(reference, controller.selector)])
-    wanted = workload.count if controller.wanted is None else min(workload.count, controller.wanted)
+    wanted = controller.needed(workload.count)
     available = [pod for pod in pods if stale_pods.is_available(pod, controller)]
     seen = next((describe(pod) for pod in pods if pod not in available), f"it has {len(available)} ready pods")
     if not any(map(publication.is_stale, pods)):

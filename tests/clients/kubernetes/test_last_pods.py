@@ -3,6 +3,8 @@
 import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, drain
+from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, ReplacementError
+from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError
@@ -18,11 +20,11 @@ def gather_on_w1(memory, kind="Deployment", replicas=2):
     return shop
 
 
-async def start_drain(memory, timeout=300):
+async def start_drain(memory, timeout=300, guard=NO_GUARD):
     memory.kubernetes.cordon("w1")
     async with memory.client_pool() as client_pool:
         api = await ready_api(client_pool, memory.control_planes, memory["w1"].ref, memory.wait_options())
-        await drain(api, "w1", timeout=timeout, report=memory.report)
+        await drain(api, "w1", timeout=timeout, report=memory.report, guard=guard)
 
 
 async def drain_w1(memory, shop, timeout=300):
@@ -78,6 +80,25 @@ async def test_replacement_that_never_starts_delays_the_drain_but_does_not_fail_
     _, seconds = await drain_w1(memory, shop, timeout)
     assert delay <= seconds < delay + 5
     assert "is Pending" in memory.warnings[0]
+
+
+@pytest.mark.parametrize("has_events", [True, False])
+async def test_last_pod_stays_if_its_replacement_gets_no_sandbox_on_a_changed_node(memory, has_events):
+    shop = gather_on_w1(memory)
+    memory.workloads.broken["w2"] = "no sandbox"
+    if not has_events:
+        memory.fail("list events", HttpError(503))
+    with pytest.raises(ReplacementError):
+        await start_drain(memory, 30, DrainGuard([Reference("Deployment", "default", "shop", "apps")], ["w2"]))
+    assert memory.workloads.ready_on(shop) == ["w1"]
+
+
+@pytest.mark.parametrize(("name", "changed"), [("other", "w2"), ("shop", "cp1")])
+async def test_drain_stops_only_for_a_checked_workload_on_a_changed_node(memory, name, changed):
+    shop = gather_on_w1(memory)
+    memory.workloads.broken["w2"] = "no sandbox"
+    await start_drain(memory, 30, DrainGuard([Reference("Deployment", "default", name, "apps")], [changed]))
+    assert memory.workloads.ready_on(shop) == []
 
 
 async def test_pod_stays_while_the_other_pods_cannot_be_read(memory):

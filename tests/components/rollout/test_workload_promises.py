@@ -88,11 +88,10 @@ async def test_crash_after_the_last_node_fails_the_update_and_its_repetition(sta
 
 
 @pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "Database"])
-async def test_workload_that_its_owners_have_changed_since_it_came_back_is_not_judged(stack, kind):
+async def test_edit_of_a_workload_that_has_come_back_does_not_end_its_check(stack, kind):
     memory, shop = await change_then_crash(stack, kind)
-    memory.workloads.update(shop, paused=False)
-    assert await update(stack, stack.apply_config, "w2") == ""
-    assert records(memory) == []
+    memory.workloads.update(shop, **({"paused": False} if kind == "DaemonSet" else {"replicas": 3}))
+    assert f"{kind} default/shop" in await update(stack, stack.apply_config, "w2")
 
 
 async def test_batches_of_a_healthy_cluster_take_no_longer_with_the_check(stack):

@@ -70,6 +70,55 @@ async def test_error_names_the_node_of_a_pod_that_fails_elsewhere(memory, replic
     assert f"pod default/{pod['metadata']['name']} on w2 fails: container app: CrashLoopBackOff" in message
 
 
+async def test_pods_of_a_large_workload_that_are_only_reported_as_ready_do_not_count(memory):
+    add_shop(memory, replicas=24, one_per_node=False)
+    stop_operator(memory)
+    memory.workloads.silent.add("w1")
+
+    def surge(_):  # The pods that are not ready yet hide the doubtful ones from the total.
+        memory.kubernetes.objects["deployments"]["shop"]["status"]["replicas"] = 36
+
+    assert "it has 12" in await failure(memory, break_network, surge)
+
+
+async def test_error_has_the_warning_of_a_static_pod(memory):
+    pod = memory.kubernetes.add_pod("proxy-w1", "w1", "Node", annotations={"kubernetes.io/config.mirror": "hash"})
+    pod["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
+    event = {"type": "Warning", "reason": "FailedMount", "message": "no such path", "involvedObject": {"uid": "hash"}}
+    memory.kubernetes.add("events", event | {"metadata": {"name": "mount", "namespace": "default"}})
+    assert "(FailedMount: no such path)" in await failure(memory, lambda _: pod["status"].pop("conditions"))
+
+
+@pytest.mark.parametrize(
+    ("condition", "annotations", "is_stopped"),
+    [
+        ({"status": "True", "reason": "Hibernated"}, {}, True),
+        ({"status": "False", "reason": "DeletingPods"}, {}, True),
+        ({"status": "False", "reason": "WaitingPodsDeletion"}, {}, True),
+        ({"status": "False", "reason": "WrongAnnotationValue"}, {}, False),
+        ({"type": "Ready", "status": "True"}, {"cnpg.io/hibernation": "on"}, False),
+        ({}, {"cnpg.io/fencedInstances": '["*"]'}, True),
+        ({}, {"cnpg.io/fencedInstances": "[]"}, False),
+    ],
+)
+async def test_database_needs_no_pod_once_its_operator_stops_it(
+    memory, monkeypatch, condition, annotations, is_stopped
+):
+    monkeypatch.setattr("tests.memory_cluster.workloads.OPERATOR", "postgresql.cnpg.io/v1")
+    database = add_shop(memory, "Cluster")
+    stop_operator(memory)
+    database["spec"]["instances"] = database["spec"].pop("replicas")
+
+    def stop(_):
+        database["metadata"]["annotations"] = annotations
+        database["status"] = {"conditions": [{"type": "cnpg.io/hibernation"} | condition]}
+
+    if is_stopped:
+        assert await change(memory, evict, stop) == 0
+    else:
+        assert "to have 2 ready pods" in await failure(memory, evict, stop)
+
+
 async def test_placeholder_gets_one_warning_and_no_wait(memory):
     add_shop(memory, priority=-1000)
     gate = new_gate(memory)
@@ -128,6 +177,7 @@ async def test_server_whose_pod_never_restarts_has_to_come_back(memory, add_serv
         ({"runStrategy": "Always"}, "Paused", False),
         ({"runStrategy": "Halted"}, "Stopped", False),
         ({"runStrategy": "Manual"}, "Stopped", False),
+        ({"runStrategy": "Halted"}, "Stopping", False),
     ],
 )
 async def test_vm_without_an_instance_is_missing_if_it_should_run(memory, add_server, spec, state, is_wanted):

@@ -302,7 +302,7 @@ def _running_status(pod: dict[str, Any], address: str) -> dict[str, Any]:
         # The lab has no pod network. An API server that connects to a pod without an owner reaches its machine.
         **({} if pod["metadata"].get("ownerReferences") else {"podIP": address}),
         "startTime": now,
-        "conditions": [{"type": kind, "status": "True"} for kind in kinds],
+        "conditions": [{"type": kind, "status": "True", "lastTransitionTime": now} for kind in kinds],
         "containerStatuses": states,
     }
 
