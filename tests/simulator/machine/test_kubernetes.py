@@ -18,6 +18,7 @@ import yaml
 
 from talos_stacks.cli.commands.kubeadm.secrets_encryption import NAMESPACE, recorded_fingerprint, rewrite_secrets
 from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inventory, managers
+from talos_stacks.clients.kubernetes.controllers import Controller, Controllers
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, cordon, last_heartbeat, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
@@ -26,6 +27,7 @@ from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.workload.presets import PRESETS, find_checks
 from talos_stacks.health.workload.probe import WorkloadProbe
+from talos_stacks.health.workload.rolling_update import RollingUpdate, read_update
 from talos_stacks.health.workload.spec import Check, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
@@ -136,6 +138,37 @@ async def test_static_pods_have_mirror_pods(client: Client) -> None:
         }
 
     await until(all_mirrored, "three mirror pods")
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
+async def test_pods_become_available_and_a_stuck_update_accounts_for_its_pod(client: Client, kind: str) -> None:
+    labels, path = {"app": kind.lower()}, f"/apis/apps/v1/namespaces/default/{kind.lower()}s"
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "app", "image": "app:1"}]}}
+    own_fields = {
+        "Deployment": {"replicas": 2, "strategy": {"rollingUpdate": {"maxSurge": 0}}},
+        "StatefulSet": {"replicas": 2, "serviceName": "web"},
+    }
+    spec = {"selector": {"matchLabels": labels}, "template": template, "minReadySeconds": 1, **own_fields.get(kind, {})}
+    await client.post(path, {"metadata": {"name": "my-web"}, "spec": spec})
+
+    async def is_available() -> bool:
+        return not await read_pending_reason(client, f"{path}/my-web", down=0, require_available=True)
+
+    async def stuck_update() -> RollingUpdate | None:
+        update = await read_update(Controllers(client), Controller.of(await client.get(f"{path}/my-web")))
+        return update if update and [pod["status"]["phase"] for pod in update.missing] == ["Pending"] else None
+
+    await until(is_available, "the pods to be available")
+    gated = {"spec": {"schedulingGates": [{"name": "example.net/start"}]}}
+    await client.merge(f"{path}/my-web", {"spec": {"template": gated}})
+    update = await until(stuck_update, "the first new pod")
+    assert update.is_to_blame and update.is_moving and "schedulingGates" not in update.working_spec
+    await client.delete(f"{path}/my-web")
+
+    async def is_gone() -> bool:
+        return not (await client.get(PODS, labelSelector=f"app={kind.lower()}"))["items"]
+
+    await until(is_gone, "the pods to be deleted")
 
 
 async def test_new_encryption_key_encrypts_secrets_once_rewritten(cluster: Lab, client: Client) -> None:
