@@ -11,8 +11,10 @@ from talos_stacks.health.polling import retry_unknown
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection
+from talos_stacks.lifecycle.inspection.node_marks import marks_in
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
+from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
 from talos_stacks.machineconfig.address_move import is_same_except_for_rules
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.topology import Node
@@ -60,6 +62,8 @@ class EffectGate(EffectCheck):
         has_run_before = self._state.kubeconfig or self._state.is_import(self._topology)
         if not has_run_before:
             self._before, self._after = {}, {}
+            gates = {node.name: await self._mark_gate(node, is_new=True) for node in self._topology.nodes}
+            self._mark_gates = {name: gate for name, gate in gates.items() if gate.is_required}
         nodes = (node for node in self._topology.nodes if node.name in self._before or not has_run_before)
         await self.wait(*(node for node in nodes if node.name not in self._after))
 
@@ -72,6 +76,14 @@ class EffectGate(EffectCheck):
 
     async def _desired_config(self, node: Node) -> str:
         return await self._registry.config_of(node.name)
+
+    async def _mark_gate(self, node: Node, *, is_new: bool) -> MarkGate:
+        desired = await self._desired_config(node)
+        if is_new or node.name not in self._state.nodes:
+            return MarkGate(self._topology, desired, is_required=bool(marks_in(desired)))
+        changing = marks_in(self._state.nodes[node.name].text) ^ marks_in(desired)
+        has_drift = node.name in self._state.ahead.drift and node.name in self._state.ahead.configs
+        return MarkGate(self._topology, desired, changing, is_required=bool(changing) or has_drift)
 
     async def _inspect_unchanged_nodes(self) -> dict[str, Inspection]:
         nodes = [node for node in self._topology.nodes if node.name in self._state.nodes]

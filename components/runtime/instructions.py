@@ -6,10 +6,12 @@ from typing import Self
 
 from talos_stacks.internal_variables import (
     CHECK_DELETION,
+    CONFIRMED_DRIFT,
     CONFIRMED_INPUTS,
     DEADLINE,
     MANAGED_PORT_FORWARDS,
     ONLY_STATE,
+    PRECEDES_UPDATE,
     REHEARSAL_BASE,
     RELAYS_MESSAGES,
     UNREACHABLE_VMS,
@@ -30,10 +32,13 @@ class Instructions:
     relays_messages: bool = False
     stacks_with_open_ports: frozenset[str] = frozenset()
     is_rehearsal_base: bool = False
+    precedes_update: bool = False
+    confirmed_drift: frozenset[str] | None = None
 
     @classmethod
     def from_environment(cls) -> Self:
         """Read the variables of this process."""
+        drift = os.environ.get(CONFIRMED_DRIFT)
         return cls(
             is_state_check=bool(os.environ.get(ONLY_STATE)),
             is_deletion_check=bool(os.environ.get(CHECK_DELETION)),
@@ -44,4 +49,6 @@ class Instructions:
             relays_messages=bool(os.environ.get(RELAYS_MESSAGES)),
             stacks_with_open_ports=stacks_with_open_ports(),
             is_rehearsal_base=bool(os.environ.get(REHEARSAL_BASE)),
+            precedes_update=bool(os.environ.get(PRECEDES_UPDATE)),
+            confirmed_drift=None if drift is None else frozenset(drift.split()),
         )

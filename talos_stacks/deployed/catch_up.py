@@ -1,4 +1,4 @@
-"""Bring the state up to date with what an unfinished update has done to the nodes (ADR 69).
+"""Bring the state up to date with what an unfinished update, or anything else, has done to the nodes (ADR 69).
 
 The result exists only in memory. The change rules, the plan and ``status`` compare the files with it as with any state,
 so undoing that update is an ordinary change.
@@ -6,14 +6,16 @@ so undoing that update is an ordinary change.
 
 import asyncio
 import contextlib
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, decode
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.deployed.drift import NodeComparison
 from talos_stacks.deployed.failed_upgrades import talos_in, with_rollbacks
 from talos_stacks.deployed.found_work import with_address, with_config, with_talos, with_unbooted
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
@@ -32,6 +34,7 @@ from talos_stacks.lifecycle.rollout.difference import TalosUpgrade
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config
+from talos_stacks.pulumi_state.begun_update import Targets
 from talos_stacks.releases.versions import release_of
 from talos_stacks.topology import Topology
 
@@ -96,6 +99,57 @@ async def catch_up(
             caught_up = _with_talos(caught_up, name, observed, marker)
             caught_up = _with_config(caught_up, name, observed.location)
     return await with_rollbacks(state, caught_up, topology, found, credentials)
+
+
+@dataclass(frozen=True)
+class Drift:
+    """The result of ``find_drift``."""
+
+    state: DeployedState
+    uncompared: Collection[str] = ()
+    """The nodes that did not respond, or whose Nodes could not be read."""
+    unplanned: Mapping[str, str] = field(default_factory=dict)
+    """What it takes to undo the drift that ``state`` leaves out, by node."""
+
+
+async def find_drift(
+    pending: PendingChanges, credentials: Credentials, ignored: Collection[str], confirmed: Collection[str] | None
+) -> Drift:
+    """Query each node once, and add its drift to a state that has caught up. ``confirmed`` limits that to some."""
+    state, topology = pending.state, pending.topology
+    moving = {name for name, targets in state.begun.targets.items() if targets.addresses}
+    running = (state.joined & state.configured) - {*ignored, *moving, *state.ahead.unchecked}
+    names = [node.name for node in topology.nodes if node.name in running and not node.hold]
+    if not names or state.rotating:
+        return Drift(state)
+    search = _Search(state, topology, credentials)
+    with routes_during_moves(topology, search.other_addresses(names)):
+        await search.query(names)
+        control_planes = search.control_planes() if search.found else []
+        listed = await nodes_by_address(control_planes, credentials) if control_planes else None
+    by_address = listed if isinstance(listed, dict) else {}
+    drift, unplanned, obstacles = {}, {}, {}
+    for name in filter(search.found.__contains__, names):
+        observed = search.found[name]
+        configs, found = observed.location.configs, by_address.get(observed.location.machine.address)
+        comparison = NodeComparison(
+            pending, topology.node(name), observed.talos, configs["v1alpha1"], configs.get("persistent", ""), found
+        )
+        marker = marker_in(found.annotations) if found and name not in state.ahead.releases else None
+        if not (marker or comparison.is_drift):
+            continue
+        actions = "complete its upgrade" if marker else ", ".join(comparison.actions())
+        if confirmed is not None and name not in confirmed:
+            unplanned[name] = actions or "see the choices"
+        elif marker:
+            state = _with_talos(state, name, observed, marker)
+        elif comparison.obstacle:
+            obstacles[name] = comparison.obstacle
+        else:
+            state, drift[name] = comparison.record_in(state), actions
+    ahead = replace(state.ahead, drift=drift, obstacles={**obstacles, **state.ahead.obstacles})
+    uncompared = set(names) - search.found.keys() if isinstance(listed, dict) else names
+    return Drift(replace(state, ahead=ahead), uncompared, unplanned)
 
 
 class _Search:
@@ -175,7 +229,10 @@ class _Search:
         return moved
 
     def _addresses(self, name: str) -> list[str]:
-        return list(dict.fromkeys((self._state.addresses[name], *self._state.begun.targets[name].addresses)))
+        return list(dict.fromkeys((self._state.addresses[name], *self._targets(name).addresses)))
+
+    def _targets(self, name: str) -> Targets:
+        return self._state.begun.targets.get(name, Targets())
 
     async def _find(self, name: str) -> Unmet | None:
         async with self._slots, NODE_PROBE.client_pool(self._credentials) as client_pool:
@@ -196,7 +253,7 @@ class _Search:
 
     def _is_node(self, name: str, location: Location) -> bool:
         """Another node of the cluster may have the address by now."""
-        configs = (self._state.nodes[name].text, *self._state.begun.targets[name].configs)
+        configs = (self._state.nodes[name].text, *self._targets(name).configs)
         active = location.configs["v1alpha1"]
         if active.removeprefix(MARK) in configs:
             return True

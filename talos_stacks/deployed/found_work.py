@@ -7,6 +7,7 @@ from talos_stacks.deployed.state import Ahead, DeployedState, InstalledTalos
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.program_report.model import FoundConfig, FoundTalos, FoundWork
+from talos_stacks.pulumi_state.begun_update import Targets
 
 
 def with_address(state: DeployedState, name: str, address: str) -> DeployedState:
@@ -72,7 +73,7 @@ def with_found_work(state: DeployedState, found: FoundWork) -> DeployedState:
 
 def _stored_configs(state: DeployedState, name: str) -> dict[str, str]:
     """Return a node's applied config and its targets, by digest."""
-    texts = (state.nodes[name].text, *state.begun.targets[name].configs)
+    texts = (state.nodes[name].text, *state.begun.targets.get(name, Targets()).configs)
     return {hashlib.sha256(text.encode()).hexdigest(): text for text in texts}
 
 

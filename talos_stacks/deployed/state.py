@@ -127,6 +127,8 @@ class Ahead:
     """The version of the etcd cluster, if a control plane is rolled back and another member has reported it."""
     components: Mapping[str, Set[str]] = field(default_factory=dict, kw_only=True)
     """The Kubernetes components whose images are not those of a node's stored config."""
+    drift: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """What the update does to each node that is ahead because something else has changed it."""
 
     @property
     def nodes(self) -> Set[str]:

@@ -47,7 +47,7 @@ class UpdateRecord:
             address = str(self._topology.node(name).address)
             if address != state.addresses[name]:
                 targets[name] = targets.get(name, Targets()).adding(config, address)
-            elif config != state.nodes[name].text:
+            elif config != state.nodes[name].text or name in state.ahead.drift:
                 targets[name] = targets.get(name, Targets()).adding(config)
         successors = {str(self._topology.node(name).address): config for name, config in self._configs.items()}
         for name in self.leaving:

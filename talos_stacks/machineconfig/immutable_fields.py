@@ -46,11 +46,6 @@ _OTHER_GROUP = "Talos creates an empty volume in the new group, and the data sta
 _MEMBERS = (
     "Talos adds the disks that match now, but a disk that no longer matches stays in use; do not detach or reuse it"
 )
-_REGISTERED = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
-_WORKER_TAINTS = (
-    "a worker may not change its own taints, and Talos updates none of its labels and annotations until they match;"
-    " make the same change with `kubectl taint` before the update"
-)
 
 ENCRYPTION_KEYS = ("secretboxEncryptionSecret", "aescbcEncryptionSecret")
 """Keys under ``cluster``. Adding one enables encryption at rest, which is safe if there was none before."""
@@ -77,7 +72,6 @@ _FIELDS: dict[tuple[str, ...], str] = {
     ("machine", "install", "wipe"): _INSTALLATION,
     ("machine", "install", "legacyBIOSSupport"): _INSTALLATION,
     ("machine", "disks"): "partitions are created only once, and a disk that already has partitions is not changed",
-    ("machine", "kubelet", "extraConfig", "registerWithTaints"): _REGISTERED,
 }
 _SYSTEM = "VolumeConfig"
 """The kind for system volumes, which exist whether or not a document configures them."""
@@ -199,9 +193,6 @@ def _fields(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
         before, after = get(left, *path), get(right, *path)
         if before != after and (before or path[-1] not in ENCRYPTION_KEYS):
             yield ImmutableChange(location_of_change(path, old, new), path, consequence, old=before, new=after)
-    taints = ("machine", "nodeTaints")
-    if get(right, "machine", "type") == "worker" and get(left, *taints) != get(right, *taints):
-        yield ImmutableChange(location_of_change(taints, old, new), taints, _WORKER_TAINTS)
 
 
 def location_of_change(setting: Path, old: Documents, new: Documents) -> ConfigPath:

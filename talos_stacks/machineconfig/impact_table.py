@@ -58,7 +58,7 @@ def _documents(texts: Mapping[Impact, str]) -> _Table:
 
 _ACCEPTED_LIVE = _fields(
     {
-        Impact.NOTHING: "machine.install machine.kubelet.extraConfig.registerWithTaints",
+        Impact.NOTHING: "machine.install",
         Impact.MANIFESTS: """
             cluster.inlineManifests cluster.extraManifests cluster.extraManifestHeaders cluster.proxy cluster.coreDNS
             cluster.network.cni cluster.externalCloudProvider.manifests

@@ -8,7 +8,7 @@ from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
-VERSION = 5
+VERSION = 6
 """A release that changes any class in the report increments this. A command rejects any other version."""
 
 
@@ -100,6 +100,10 @@ class ProgramReport:
     """The VMs that may change or are held, by node name. Only Pulumi's steps say which of them the update changes."""
     unverified: Sequence[str] = ()
     """Why nodes are not known to run their configs at the end of an update."""
+    caveats: Sequence[str] = ()
+    """Other reasons why an update without steps does not leave the stack up to date."""
+    is_settled: bool = False
+    """Whether the preview of an `up` has observed that an update without steps would find and store nothing."""
     unrefreshed: Sequence[str] = ()
     """The names of the nodes, and descriptions of other things, that a refresh could not read. A warning says why."""
     unfinished: Sequence[OpenRecord] = ()

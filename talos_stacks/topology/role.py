@@ -31,7 +31,7 @@ class Role:
 
     @property
     def registered_taints(self) -> list[dict[str, str]]:
-        """The taints in the kubelet's registerWithTaints format. A worker cannot change them later."""
+        """The taints in the kubelet's registerWithTaints format."""
         parts = {key: taint.rpartition(":") for key, taint in self.taints.items()}
         return [
             {"key": key, **({"value": value} if value else {}), "effect": effect}

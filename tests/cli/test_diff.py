@@ -255,10 +255,10 @@ class TestRunningNodes:
         assert code == 2 and '  - machine.sysctls["vm.x"] (not shown)  no file sets it\n' in out
 
     def test_change_to_a_read_once_field_is_flagged(self, run: Run, machines: dict[str, str], checkout: Path) -> None:
-        text = document("KubeletConfig", "config: {registerWithTaints: [{key: gpu, effect: NoSchedule}]}")
+        text = document("VolumeConfig", "name: EPHEMERAL\nprovisioning: {minSize: 3GiB}")
         (checkout / "patches/worker/70-own.yaml").write_text(text)
-        field = "KubeletConfig:config.registerWithTaints"
-        consequence = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
+        field = "VolumeConfig/EPHEMERAL:provisioning"
+        consequence = "the volume already exists and is not changed; this needs a wipe of the volume"
         code, out, err = run("diff", "--node", "lab-worker-01")
         assert (code, err) == (2, "")
         assert out.splitlines()[-2] == f"  ! {field} has changed: {consequence}"

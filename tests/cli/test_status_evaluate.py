@@ -145,7 +145,7 @@ def test_only_values_that_were_read_cause_pending_changes() -> None:
     assert pending(version=PREVIOUS_TALOS) == [f"install {version}"]
     assert pending(version=version, schematic="")[0].startswith("install schematic")
     assert pending(active=kubelet_config(PREVIOUS_KUBERNETES))[0].startswith("change Kubernetes")
-    assert pending(active=kubelet_config(NEXT_KUBERNETES_PATCH))[0].endswith("with --refresh")
+    assert pending(active=kubelet_config(NEXT_KUBERNETES_PATCH)) == []
     assert pending(active=kubelet_config(kubernetes_release(-1, 2))) == []
     state = with_configs(state, {node.name: ""})
     assert pending() == []

@@ -49,11 +49,6 @@ def changed_paths(old: str, new: str) -> list[str]:
         ("", "cluster: {id: b3RoZXI=}", "cluster.id"),
         ("", "cluster: {etcd: {ca: {crt: eA==, key: eA==}}}", "cluster.etcd.ca"),
         ("", "machine: {install: {disk: /dev/vdb}}", "machine.install.disk"),
-        (
-            "",
-            "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: gpu}]}}}",
-            "machine.kubelet.extraConfig.registerWithTaints",
-        ),
         (VOLUME % "", VOLUME.replace("1GB", "2GB") % "", "UserVolumeConfig/data:provisioning"),
         ("", STATE, "VolumeConfig/STATE:encryption"),
         (STATE, "", "VolumeConfig/STATE:encryption"),

@@ -30,6 +30,9 @@ NOT_REACHED = {
     "It needs pods that mount the CA, as in lifecycle/rotation/test_pod_restart.py": (
         "talos_stacks/lifecycle/rotation/pod_restart.py::_advance",
     ),
+    "It needs a change of taints, as in components/rollout/test_drift.py": (
+        "talos_stacks/clients/kubernetes/nodes.py::patch",
+    ),
     "It only records that the preflight has passed": ("components/rollout/migration_preflight.py::require_preflight",),
 }
 """The functions with a changing call that no operation of the table makes while all of its calls work."""

@@ -39,6 +39,8 @@ class Node:
     """The key, value and effect of each taint."""
     provider_id: str = ""
     """The ID that a cloud provider has given the Node, if any."""
+    taint_objects: Sequence[Mapping[str, str]] = field(default=(), compare=False)
+    resource_version: str | None = field(default=None, compare=False)
 
     @classmethod
     def of(cls, found: Mapping[str, Any]) -> "Node":
@@ -58,6 +60,8 @@ class Node:
             dict(metadata.get("labels") or {}),
             frozenset((taint["key"], taint.get("value", ""), taint["effect"]) for taint in spec.get("taints") or ()),
             str(spec.get("providerID") or ""),
+            tuple(spec.get("taints") or ()),
+            metadata.get("resourceVersion"),
         )
 
     @property
@@ -153,6 +157,11 @@ async def annotate(
 ) -> None:
     """Set annotations on a Node, and labels in the same request. A value of None removes the key."""
     await client.merge(f"{_NODES}/{name}", {"metadata": _metadata(annotations, labels)})
+
+
+async def patch(client: Client, name: str, changes: Mapping[str, Any]) -> Node:
+    """Send a merge patch, and return the Node that Kubernetes has stored."""
+    return Node.of(await client.merge(f"{_NODES}/{name}", changes))
 
 
 async def label(client: Client, name: str, labels: Mapping[str, str], owner: str) -> None:

@@ -6,7 +6,6 @@ A test fails for a key that no row names.
 from collections.abc import AsyncIterator, Callable, Iterable
 from dataclasses import dataclass, field
 
-from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.lifecycle.inspection import probes
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
@@ -48,12 +47,6 @@ GATED = (
     Effect(
         "extension services", "images.extensions", "The state of each `ext-` service", probes.probe_extension_services
     ),
-    Effect(
-        "labels and taints",
-        "roles.{labels,taints} nodes.{role,zone}",
-        "The Node, and the error of Talos's `NodeApplyController`",
-        probes.probe_node,
-    ),
 )
 """The effects that the health gate checks after each change of a node."""
 PROBED = (
@@ -83,6 +76,7 @@ CHECKED_ELSEWHERE = (
         "nodes.{name,retire,hold,replaces} roles.machineType bootstrap.* bootstrapNode kubeadm.*",
         "The etcd member list, and the Nodes",
     ),
+    Effect("labels and taints", "roles.{labels,taints} nodes.{role,zone}", "The Node, on which the update sets them"),
     Effect("time", "network.timeServers zones.timeServers", "`TimeStatus`"),
     Effect("credentials", "secrets.* talosAccess", "Calls with the new credentials, and the Secrets that Talos issues"),
     Effect("endpoint", "endpoint network.vip apiServer.loadBalancers", "`status` lists the Nodes through it"),
@@ -166,7 +160,7 @@ async def inspect_node(running: RunningNode, effects: Iterable[Effect] = PROBED)
     for effect in effects:
         try:
             faults = [fault async for fault in effect.probe(running)] if effect.probe else []
-        except (TalosError, KubernetesError, NotReady) as error:
+        except (TalosError, NotReady) as error:
             inspection.unknown[effect.name] = str(error)
         else:
             inspection.faults[effect.name] = without_waived(running.topology, running.node, faults)

@@ -1,13 +1,11 @@
 """The probes of the table of effects. Each reads the resources that show whether a part of the config took effect."""
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass
 
-from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Client, hardware
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.system import read_security_state
-from talos_stacks.health import controllers
 from talos_stacks.health.manifest_status import manifest_faults
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, select_disks
 from talos_stacks.lifecycle.inspection.fault import Fault
@@ -21,8 +19,6 @@ from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Node, Topology
 
 _VOLUME_HINT = "see docs/reference/errors.md#a-failed-volume"
-_STARTUP_TAINTS = ("not-ready", "uninitialized")
-"""How the keys of taints end that a CNI or a cloud controller removes once it runs."""
 
 
 @dataclass(frozen=True)
@@ -34,8 +30,6 @@ class RunningNode:
     client: Client
     config: Configuration
     """The config that should be in effect. It is empty if the client's role cannot read it."""
-    read_kubernetes_node: Callable[[], Awaitable[KubernetesNode | None]] | None
-    """None if the Node is not to be checked."""
 
 
 async def probe_volumes(running: RunningNode) -> AsyncIterator[Fault]:
@@ -139,37 +133,6 @@ async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]
                 f"see `talosctl -n {running.node.address} logs {name}`",
                 is_pending=service.state != "Failed" and not service.has_crashed,
             )
-
-
-async def probe_node(running: RunningNode) -> AsyncIterator[Fault]:
-    """Require the config's labels and taints on the Node. Talos cannot change the taints of a registered worker."""
-    labels = running.config.find("machine", "nodeLabels") or {}
-    managed = {key: text.rpartition(":") for key, text in (running.config.find("machine", "nodeTaints") or {}).items()}
-    registered = running.config.find("machine", "kubelet", "extraConfig", "registerWithTaints") or ()
-    taints = [(key, value, effect) for key, (value, _, effect) in managed.items()]
-    taints += [(item.get("key", ""), item.get("value", ""), item.get("effect", "")) for item in registered]
-    if not (labels or taints) or running.read_kubernetes_node is None:
-        return
-    node = await running.read_kubernetes_node()
-    if node is None:
-        yield Fault(
-            "Node", "is not registered", f"see `talosctl -n {running.node.address} logs kubelet`", is_pending=True
-        )
-        return
-    missing = [("label", key, value, True) for key, value in labels.items() if node.labels.get(key) != value]
-    missing += [
-        ("taint", key, f"{value}:{effect}", key in managed and running.node.is_controlplane)
-        for key, value, effect in taints
-        if (key, value, effect) not in node.taints and not key.endswith(_STARTUP_TAINTS)
-    ]
-    log = await controllers.read_log(running.client, "k8s.NodeApplyController") if missing else []
-    error = redact(failure.error) if (failure := controllers.current_failure(log)) else ""
-    for kind, key, value, blocks in missing:
-        problem = "is missing on the Node, or has another value" + (f": {error}" if error else "")
-        hint = f"set it with `kubectl {kind} node {node.name} --overwrite`, or remove it from the config"
-        # Without an error, Talos skips a label that someone else has set (k8s/node_apply.go).
-        is_pending = "forbidden" not in error if error else key not in node.labels
-        yield Fault(f"{kind} {key}", problem, hint, value, blocks, is_pending)
 
 
 async def probe_manifests(running: RunningNode) -> AsyncIterator[Fault]:

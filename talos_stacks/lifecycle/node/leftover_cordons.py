@@ -57,7 +57,7 @@ async def _clean_up(
     if not is_cordoned or (upgrade and occasion is Occasion.BEFORE_UPDATE):
         return
     if upgrade and occasion is Occasion.RECOVERY:  # An update names all open records at its end.
-        warn(report, f"{node.name}: a Talos upgrade is unfinished; `talos-stacks up --refresh` finishes it")
+        warn(report, f"{node.name}: a Talos upgrade is unfinished; `talos-stacks up` finishes it")
     needs_health = bool(upgrade) or occasion is not Occasion.AFTER_UPDATE
     if needs_health and not (node.ready and await _is_running(machine, credentials)):
         if occasion is not Occasion.BEFORE_UPDATE:

@@ -13,10 +13,9 @@ from talos_stacks.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.lifecycle.node.spec import NodeTask, with_moved
-from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 from talos_stacks.lifecycle.rollout.health import GetCredentials
+from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -44,22 +43,32 @@ class EffectCheck:
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self._before: dict[str, Inspection] = {}
         self._after: dict[str, Inspection] = {}
+        self._mark_gates: dict[str, MarkGate] = {}
 
     async def record(self, node: Node, *, is_new: bool = False) -> None:
-        """Note the faults that a node has before a change."""
+        """Note the faults that a node has before a change, and the labels and taints that change."""
         self._after.pop(node.name, None)
         self._before[node.name] = _NO_FAULTS if is_new else (await self._inspect_with_retry([node]))[node.name]
+        gate = self._mark_gates[node.name] = await self._mark_gate(node, is_new=is_new)
+        if gate.changing:
+            async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
+                await gate.record(node, [*map(NodeRef.of, self._control_planes)], client_pool)
 
     def record_unknown(self, node: Node) -> None:
         """Note a node whose earlier faults nobody knows. It may have run without Secure Boot, which is no failure."""
         self._before[node.name] = Inspection({SECURE_BOOT.name: [SECURE_BOOT_OFF]}, {})
 
     async def wait(self, *nodes: Node, timeout: float | None = None) -> None:
-        """Wait until the nodes have no new fault. Raises NotReady, early if Talos has given up."""
+        """Wait until the nodes have no new fault. Raises NotReady, early if Talos has given up.
+
+        A node that has passed `record` also gets the labels and taints of its config.
+        """
         wait_options = replace(self._wait_options, timeout=timeout or self._wait_options.timeout)
 
         async def wait_for(node: Node) -> None:
             self._after[node.name] = await poll_until(node, lambda: self._probe(client_pool, node), wait_options)
+            if gate := self._mark_gates.get(node.name):
+                await gate.wait(node, [*map(NodeRef.of, self._control_planes)], client_pool, wait_options)
 
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
             await all_of(map(wait_for, nodes))
@@ -71,6 +80,9 @@ class EffectCheck:
     async def _desired_config(self, node: Node) -> str:
         """Return the config that the node has at the end of the rollout, or "" if it keeps its active one."""
         return ""
+
+    async def _mark_gate(self, node: Node, *, is_new: bool) -> MarkGate:
+        return MarkGate(self._topology)
 
     async def _probe(self, client_pool: ClientPool, node: Node) -> Inspection | Unmet:
         before, now = self._before.get(node.name, _NO_FAULTS), await self._inspect(client_pool, node)
@@ -102,7 +114,6 @@ class EffectCheck:
 
     async def _inspect(self, client_pool: ClientPool, node: Node, config: str = "") -> Inspection:
         """Compare a node with ``config``, or else with its active config. A staged config is not due yet."""
-        task = NodeTask(**task_fields(self._topology, node, self._control_planes))
         async with self._slots:
             client = await client_pool.client(node)
             try:
@@ -110,5 +121,4 @@ class EffectCheck:
             except (TalosError, ConfigError) as error:
                 reason = error.message if isinstance(error, TalosError) else "its machine config cannot be parsed"
                 return Inspection({}, {effect.name: reason for effect in GATED})
-            read_node = MachineNode(task, client_pool, ONE_SLOW_TRY).read
-            return await inspect_node(RunningNode(self._topology, node, client, parsed, read_node), GATED)
+            return await inspect_node(RunningNode(self._topology, node, client, parsed), GATED)

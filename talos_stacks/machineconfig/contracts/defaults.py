@@ -85,7 +85,7 @@ NEW_DEFAULTS = (
     ),
     NewDefault(
         "managed-taints",
-        "Talos keeps a role's taints on its Nodes; a worker that lacks one updates no labels until you restore it",
+        "Talos keeps a role's taints on its Nodes; a worker that lacks one updates no labels until `up` restores it",
         ("behavior:managedTaints",),
     ),
 )

@@ -33,21 +33,16 @@ _NEEDED_ENTRIES: dict[tuple[str, ...], tuple[tuple[str, ...], str]] = {
 
 
 def find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a new taint that evicts pods, or that keeps them from returning to a control plane node.
-
-    Only kubectl can taint a registered worker, which ``immutable_fields`` reports for every effect.
-    """
+    """Find a new taint that evicts pods, or that keeps them from returning to the node."""
     old, new = _taints(pair.old), _taints(pair.new)
     hint = "first give a toleration to the pods that must stay"
     for key, (taint, field) in new.items():
         if key in _OF_CONTROL_PLANES or (key in old and old[key][0] == taint):
             continue
-        is_applied = pair.is_controlplane and field != _REGISTERED_TAINTS
         if taint.endswith(":NoExecute"):
-            when = "immediately" if is_applied else "once you set it with `kubectl taint`"
-            consequence = f"has a new NoExecute taint, so pods without a toleration are evicted {when}"
+            consequence = "has a new NoExecute taint, so pods without a toleration are evicted immediately"
             yield pair.impact(field, f"{consequence}, whatever their disruption budgets", hint)
-        elif taint.endswith(":NoSchedule") and is_applied and runs_ordinary_pods(pair.new):
+        elif taint.endswith(":NoSchedule") and (not pair.is_controlplane or runs_ordinary_pods(pair.new)):
             consequence = "has a new NoSchedule taint, so a pod that does not tolerate it cannot return after a drain"
             yield pair.impact(field, consequence, hint)
 

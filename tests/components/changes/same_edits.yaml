@@ -43,10 +43,11 @@ node label:
   stack: {nodes.1.role: gpu, roles.gpu.labels: {example.net/a: b}}
   expect: [LIVE]
 control plane taint: {after: "machine: {nodeTaints: {example.net/a: 'b:NoSchedule'}}", expect: [SERVICE]}
-worker taint: {for: worker, after: "machine: {nodeTaints: {example.net/a: 'b:NoSchedule'}}", expect: [SERVICE]}
+worker taint: {for: worker, after: "machine: {nodeTaints: {example.net/a: 'b:NoSchedule'}}", expect: [SERVICE], pods: cannot return after a drain}
 taint of a role:
   stack before: {nodes.1.role: gpu, roles.gpu: {}}
   stack: {nodes.1.role: gpu, roles.gpu.taints: {example.net/a: "b:NoSchedule"}}
+  pods: cannot return after a drain
 
 # The control plane
 API server flag: {after: "cluster: {apiServer: {extraArgs: {v: '3'}}}", expect: [SERVICE]}
@@ -112,7 +113,8 @@ kubelet config: {for: all, after: "machine: {kubelet: {extraConfig: {maxPods: 20
 registered taints:
   for: worker
   after: "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: a, effect: NoSchedule}]}}}"
-  expect: [NOTHING]
+  expect: [SERVICE]
+  pods: cannot return after a drain
 cluster DNS: {for: all, after: "machine: {kubelet: {clusterDNS: [10.96.0.11]}}", expect: [SERVICE], pods: running pods keep the old one}
 node IP: {for: all, after: "machine: {kubelet: {nodeIP: {validSubnets: ['!10.9.0.99/32']}}}", expect: [SERVICE]}
 registration with the FQDN: {for: all, after: "machine: {kubelet: {registerWithFQDN: true}}", expect: [SERVICE]}
@@ -164,7 +166,7 @@ encryption of a partition:
 
 # Changes that hurt pods, and their harmless opposites
 evicting taint: {after: "machine: {nodeTaints: {a: NoExecute}}", pods: evicted immediately}
-evicting taint of a worker: {for: worker, after: "machine: {nodeTaints: {a: 'b:NoExecute'}}", pods: kubectl taint}
+evicting taint of a worker: {for: worker, after: "machine: {nodeTaints: {a: 'b:NoExecute'}}", pods: evicted immediately}
 removed taint: {before: "machine: {nodeTaints: {a: NoExecute}}"}
 taint of a control plane that runs pods:
   stack before: {allowSchedulingOnControlPlanes: true}

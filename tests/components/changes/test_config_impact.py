@@ -70,13 +70,13 @@ def test_warning_names_the_patch_file_and_line(report, patches):
 
 def test_warning_covers_stack_file_keys_and_removed_fields(report, patches):
     patch = patches / "controlplane/70-own.yaml"
-    patch.write_text(document("KubeletConfig", config={"registerWithTaints": [{"key": "gpu", "effect": "NoSchedule"}]}))
+    patch.write_text(document("VolumeConfig", name="EPHEMERAL", provisioning={"minSize": "3GiB"}))
     old = render(lab_plan(patches=patches))
     patch.unlink()
     assert report(old, lab_plan(lambda cluster: cluster.update(name="other"), patches)) == [
         "Pulumi.lab.yaml, name (lab-controlplane-01 and similar nodes): KubeClusterConfig:clusterName",
-        "no file sets it (lab-controlplane-01): KubeletConfig:config.registerWithTaints",
-        "no file sets it (lab-controlplane-02): KubeletConfig:config.registerWithTaints",
+        "no file sets it (lab-controlplane-01): VolumeConfig/EPHEMERAL:provisioning",
+        "no file sets it (lab-controlplane-02): VolumeConfig/EPHEMERAL:provisioning",
     ]
 
 

@@ -26,13 +26,7 @@ from tests.components.changes.support import PLATFORM, deployed_resources, read_
 pytestmark = pytest.mark.slow
 
 EDITS = yaml.safe_load(Path(__file__).with_name("same_edits.yaml").read_text())
-_ROLE_TAINTS = (
-    "Before contract v1.14, a role's taints are those that the kubelet registers with, not ones Talos manages."
-)
-ALLOWED_DIFFERENCES = {
-    ("taint of a role", "fields", "impacts"): _ROLE_TAINTS,
-    ("taint of a role", "fields", "read_once"): _ROLE_TAINTS,
-}
+ALLOWED_DIFFERENCES = {}
 """The parts of a verdict that may differ from that of the documents, by edit and form, each with the reason."""
 CANARY = "CANARY"
 

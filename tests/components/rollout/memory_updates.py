@@ -19,12 +19,14 @@ from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.machine_change import PowerBehavior
+from talos_stacks.components.update.unfinished_update import reject_obstacles
 
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Progress
 from talos_stacks.clients.talos import ApplyMode
-from talos_stacks.deployed.catch_up import catch_up
+from talos_stacks.deployed.catch_up import catch_up, find_drift
+from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.planning import plan_changes
 from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos, kubernetes_images
 from talos_stacks.deployed.update_record import UpdateRecord
@@ -120,6 +122,8 @@ class Stack:
         for node in plan.topology.nodes:
             machine = self.create_machine(plan, node)
             machine.activate(plan.final_config(node).text)
+            labels = plan.final_config(node).configuration.find("machine", "nodeLabels") or {}
+            memory.kubernetes.patch_node(node.name, {"metadata": {"labels": dict(labels)}})
             self.store("nodes", node.name, AppliedConfig(node.name, machine.address, machine.config))
             self.store("releases", node.name, InstalledTalos(machine.version, machine.schematic))
             self.store("kubernetes", node.name, kubernetes_images(machine.config))
@@ -139,6 +143,9 @@ class Stack:
     async def up(self, plan):
         """Plan an update, and run it until it ends, reaches ``deadline`` or gets ``interrupt``."""
         state = await catch_up(self.state, plan.topology, self.memory.credentials, self.memory.report)
+        pending = PendingChanges(plan.topology, state, lambda node: plan.final_config(node).text)
+        state = (await find_drift(pending, self.memory.credentials, (), None)).state
+        reject_obstacles(state, ())
         change = StackChange(state, plan, PLATFORM)
         if found := errors(change):
             raise pulumi.RunError("\n".join(found))

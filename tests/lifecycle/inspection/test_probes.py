@@ -4,7 +4,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.clients.talos.gen.resources_pb2 import SecurityStateSpec, SystemDiskSpec
 from talos_stacks.clients.talos.hardware import VolumeStatus
@@ -21,7 +20,7 @@ ENCRYPTED = config(volume("a", "true", encryption=ENCRYPTION, filesystem={"type"
 READY = {"phase": "READY", "location": "/dev/sda1", "encryption_provider": "LUKS2"}
 
 
-async def inspect(wanted, *, status=None, services=(), cmdline=b"", node=None, error=None, secure_boot=False, **stack):
+async def inspect(wanted, *, status=None, services=(), cmdline=b"", error=None, secure_boot=False, **stack):
     topology = lab_topology(**stack)
     specs = {
         "VolumeStatuses": {"u-a": VolumeStatus(**status)} if status else {},
@@ -37,7 +36,7 @@ async def inspect(wanted, *, status=None, services=(), cmdline=b"", node=None, e
     client.resources.side_effect, client.read.return_value, client.logs.return_value = error or resources, cmdline, ""
     client.services.return_value = {service.id: service for service in services}
     client.schematic.return_value = installed_schematic(topology.images["default"])
-    return await inspect_node(RunningNode(topology, topology.workers[0], client, wanted, AsyncMock(return_value=node)))
+    return await inspect_node(RunningNode(topology, topology.workers[0], client, wanted))
 
 
 @pytest.mark.parametrize(
@@ -92,15 +91,6 @@ async def test_extension_services_must_run_or_have_finished():
     states = {"ext-a": "Running", "ext-b": "Finished", "ext-c": "Failed", "dashboard": "Failed"}
     inspection = await inspect(config(), services=[Service(name, state, None, "why") for name, state in states.items()])
     assert problems(inspection.new_since(NEW_NODE)) == ["service ext-c: is Failed: why"]
-
-
-async def test_missing_label_blocks_and_a_workers_taint_is_only_reported():
-    taints = [{"key": key, "effect": "NoSchedule"} for key in ("set", "unset", "node.cilium.io/agent-not-ready")]
-    wanted = config(nodeLabels={"a": "", "b": "new"}, kubelet={"extraConfig": {"registerWithTaints": taints}})
-    node = Node.of({"metadata": {"name": "w", "labels": {"a": "", "b": "old"}}, "spec": {"taints": taints[:1]}})
-    faults = (await inspect(wanted, node=node)).all_faults
-    assert {fault.subject: fault.blocks for fault in faults} == {"label b": True, "taint unset": False}
-    assert problems((await inspect(wanted)).all_faults) == ["Node: is not registered"]
 
 
 async def test_secure_boot_that_is_off_blocks_only_a_new_node_or_one_that_had_it():

@@ -1,7 +1,5 @@
 """The volume of a patch fills a larger disk of a simulated machine, wherever an update has stopped."""
 
-from unittest.mock import AsyncMock
-
 import pytest
 
 from talos_stacks.cli.commands.status.collect import ClusterObservation
@@ -62,7 +60,7 @@ async def unused_room(lab):
     async with QUICK_PROBE.client_pool(lab.credentials()) as client_pool:
         client = await client_pool.client(reference(lab))
         config = parse_configuration(await client.machine_configuration())
-        inspection = await inspect_node(RunningNode(topology, node, client, config, AsyncMock(return_value=None)))
+        inspection = await inspect_node(RunningNode(topology, node, client, config))
     reports = {node.name: NodeReport(version=str(topology.versions.talos)) for node in topology.nodes}
     etcd = EtcdReport(EtcdCluster.of([]), {}, None)
     observed = ClusterObservation(reports, etcd, {}, inspections={node.name: inspection})

@@ -114,7 +114,7 @@ async def observe_cluster(
                 found = (matched or {}).get(node.name)
                 if found and await _is_cut_off(client_pool, node, reports[node.name], heartbeats[found.name]):
                     cut_off.add(node.name)
-                return node.name, await _inspect(client_pool, topology, node, reports[node.name], found)
+                return node.name, await _inspect(client_pool, topology, node, reports[node.name])
 
         responding = (node for node in topology.nodes if not reports[node.name].unknown)
         inspections = dict(await asyncio.gather(*map(inspect, responding)))
@@ -158,14 +158,8 @@ async def _is_cut_off(client_pool: ClientPool, node: Node, report: NodeReport, h
     return age is not None and age > timeout
 
 
-async def _inspect(
-    client_pool: ClientPool, topology: Topology, node: Node, report: NodeReport, found: KubernetesNode | None
-) -> Inspection:
+async def _inspect(client_pool: ClientPool, topology: Topology, node: Node, report: NodeReport) -> Inspection:
     """Check the effects of the active config. A role that cannot read it still sees failed volumes and services."""
-
-    async def read_node() -> KubernetesNode | None:
-        return found
-
     try:
         config = (
             parse_configuration(report.active, lenient=True) if report.active else Configuration((), DEFAULT_RELEASE)
@@ -173,7 +167,7 @@ async def _inspect(
     except ConfigError:
         return Inspection({}, {"machine config": "it cannot be parsed"})
     client = await client_pool.client(node)
-    return await inspect_node(RunningNode(topology, node, client, config, read_node if found else None))
+    return await inspect_node(RunningNode(topology, node, client, config))
 
 
 async def _list_kubernetes_nodes(client_pool: ClientPool, topology: Topology) -> list[Heartbeat] | str | NoKubeconfig:

@@ -9,24 +9,24 @@ from functools import cached_property
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare_with
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.clients.talos.kubernetes_images import images
+from talos_stacks.deployed.drift import NodeComparison
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.health.try_mode import trial_end
-from talos_stacks.lifecycle.rollout.difference import ImageChange, InstalledTalos, TalosUpgrade
+from talos_stacks.lifecycle.rollout.difference import InstalledTalos
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.releases.compatibility import is_kubernetes_step
-from talos_stacks.releases.versions import Version, image_version
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"
@@ -110,39 +110,37 @@ class DesiredState:
         named = {node.name for node in self.topology.nodes}
         return [name for name in self._deployed if name not in named]
 
-    def pending_changes(self, node: Node, report: NodeReport) -> Iterator[str]:
+    def compare(self, node: Node, report: NodeReport, found: KubernetesNode | None = None) -> NodeComparison:
+        """Compare a node with the files. A held node may be off, and the state then says what it runs."""
+        state, desired = self.pending.state, self.pending.desired_talos(node)
+        if node.hold and not report.version:
+            applied = with_kubernetes_images(
+                state.configurations.get(node.name, ""), state.kubernetes_images_of(node.name)
+            )
+            return NodeComparison(self.pending, node, state.releases.get(node.name), applied, "", None)
+        talos = None
+        if desired and report.version and not report.maintenance:
+            # A schematic that could not be read is no evidence of a difference.
+            talos = InstalledTalos(report.version, desired.schematic if report.schematic is None else report.schematic)
+        return NodeComparison(self.pending, node, talos, report.active or "", report.persistent or "", found)
+
+    def pending_changes(self, node: Node, report: NodeReport, found: KubernetesNode | None = None) -> Iterator[str]:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
         state = self.pending.state
         if node.name in state.ahead.addresses:
             yield f"finish its move from {state.addresses[node.name]}"
-        if upgrade := self._talos_upgrade(node, report):
-            if upgrade.old.version == upgrade.new.version:
-                yield f"install schematic {upgrade.new.schematic[:8]}"
-            else:
-                yield f"install {upgrade.new.version}"
+        yield from self.compare(node, report, found).actions()
         if self.state is None or self.error_summary:
             return
         final = self.finals[node.name]
-        if self._changes_kubernetes(node, report):
-            is_drift = node.name in self.state.nodes and not self.pending.kubernetes_changes(node)
-            yield f"change Kubernetes to {self.topology.versions.kubernetes}" + (", with --refresh" if is_drift else "")
         if node.name not in self.state.configurations:
             yield "apply its first machine config"
         elif report.maintenance:
-            yield f"apply its machine config again, with --refresh and {RECONFIGURE}={node.name}"
+            yield f"apply its machine config again, with {RECONFIGURE}={node.name}"
         elif (applied := self.state.configurations[node.name]) and not self._is_same(node, final, applied):
             yield "update its machine config"
         elif node.name in state.ahead.configs:
             yield "apply its machine config again, because the last update did not finish"
-
-    def blocking_kubernetes(self, node: Node, report: NodeReport) -> Version | None:
-        """Return the Kubernetes version on a node if `up` cannot go from there to the desired one."""
-        for change in self._running_image_changes(node, report):
-            running = image_version(change.old)
-            desired = image_version(change.new)
-            if running and desired and not is_kubernetes_step(running, desired):
-                return running
-        return None
 
     def certificate_expiries(self) -> dict[str, datetime]:
         """Return the expiry of the certificates that do not renew themselves: the CAs and the stored credentials."""
@@ -160,27 +158,6 @@ class DesiredState:
     @property
     def _deployed(self) -> Iterable[str]:
         return self.state.configurations if self.state else ()
-
-    def _talos_upgrade(self, node: Node, report: NodeReport) -> TalosUpgrade | None:
-        if _is_held_and_silent(node, report):
-            return self.pending.talos_upgrade(node)
-        desired = self.pending.desired_talos(node)
-        if desired is None or not report.version or report.maintenance:
-            return None
-        # A schematic that could not be read is no evidence of a difference.
-        schematic = desired.schematic if report.schematic is None else report.schematic
-        return self.pending.talos_upgrade(node, InstalledTalos(report.version, schematic))
-
-    def _changes_kubernetes(self, node: Node, report: NodeReport) -> bool:
-        if _is_held_and_silent(node, report):
-            return bool(self.pending.kubernetes_changes(node))
-        return bool(self._running_image_changes(node, report)) and not self.blocking_kubernetes(node, report)
-
-    def _running_image_changes(self, node: Node, report: NodeReport) -> list[ImageChange]:
-        final = self.finals.get(node.name)
-        if not final or not report.active or report.active == final:
-            return []
-        return self.pending.kubernetes_changes(node, images(report.active))
 
     def _is_same(self, node: Node, one: str, other: str) -> bool:
         if one == other:
@@ -201,11 +178,6 @@ def _render_configs(context: ClusterContext, unchecked: Plan, errors: tuple[Find
             if finals == known.configurations:
                 return finals
     return prepare_with(lambda: checked_plan(unchecked, errors, stack.patches), stack, known).finals()
-
-
-def _is_held_and_silent(node: Node, report: NodeReport) -> bool:
-    """A node may be off for as long as it is held. The state then says what it runs."""
-    return node.hold and not report.version
 
 
 def _with_retiring(topology: Topology, deployed: Container[str]) -> Topology:

@@ -130,7 +130,8 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
         yield from (f"complete the rotation of the {KINDS[kind]}" for kind in desired.state.rotating)
         yield from (f"rotate the {KINDS[kind]}" for kind in desired.requested_rotations)
     for node in desired.topology.nodes:
-        actions = [] if node.name in leaving else list(desired.pending_changes(node, observed.machines[node.name]))
+        report, found = observed.machines[node.name], (observed.kubernetes or {}).get(node.name)
+        actions = [] if node.name in leaving else list(desired.pending_changes(node, report, found))
         if any((record.node, record.kind) == (node.name, Work.UPGRADE) for record in observed.open_records):
             actions.append("complete its upgrade")
         if actions and not node.hold:
@@ -242,11 +243,8 @@ def _file_findings(desired: DesiredState) -> Iterator[str]:
 
 def _version_findings(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
     for node in desired.topology.nodes:
-        if running := desired.blocking_kubernetes(node, observed.machines[node.name]):
-            yield (
-                f"{node.name}: runs Kubernetes {running}, which `up` cannot change to"
-                f" {desired.topology.versions.kubernetes}; set versions.kubernetes to {running}"
-            )
+        if not node.hold and (obstacle := desired.compare(node, observed.machines[node.name]).obstacle):
+            yield obstacle
 
 
 def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:

@@ -1,9 +1,10 @@
 """Plan an update: get the stack ready, run one preview, and describe the change in the cluster's terms."""
 
+import os
 import re
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -27,7 +28,14 @@ from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, REVERT_EDITS
+from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.internal_variables import (
+    CONFIRMED_DRIFT,
+    CONFIRMED_ERASURES,
+    CONFIRMED_INPUTS,
+    PRECEDES_UPDATE,
+    REVERT_EDITS,
+)
 from talos_stacks.pulumi_cli.erasure.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.pulumi_cli.flags import without_flag
 from talos_stacks.pulumi_cli.provider_credentials.credentials import store_credentials
@@ -112,7 +120,7 @@ class PlannedUpdate:
         """Return the context in which a preview reaches the nodes that it refreshes or queries."""
         if self.needs_nodes or "--refresh" in self.flags:
             return reaching_reset_nodes(self.request.stack, is_update=True)
-        return nullcontext()
+        return nullcontext() if self.is_first else reaching_nodes_before_update(self.request.stack)
 
     def run_preview(self) -> PulumiPreview:
         """Run the program for a preview of exactly this update."""
@@ -125,6 +133,8 @@ class PlannedUpdate:
         environment = {**self.environment}
         if self.preview:
             environment[CONFIRMED_INPUTS] = self.preview.inputs
+            found = self.preview.report.found
+            environment[CONFIRMED_DRIFT] = " ".join(sorted({*found.talos, *found.configs}))
         if self.preview or not self.request.may_erase:
             environment[CONFIRMED_ERASURES] = confirmed_keys(self.erasures)
         return environment
@@ -141,13 +151,17 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     state = revoke_unused_consent(stack, state)
     flags = tolerating_deletion(request.flags, state)
     is_resumed = has_unfinished_update(state)
-    if request.refresh or needs_refresh(state):
+    environment = {**request.environment, PRECEDES_UPDATE: "yes"}
+    if request.saved_plan:  # Its preview has not queried the nodes, so nobody has approved a step for drift.
+        environment[CONFIRMED_DRIFT] = ""
+    # Only a refresh records that a node was reset.
+    if request.refresh or needs_refresh(state) or os.environ.get(RECONFIGURE):
         flags.append("--refresh")
     _explain_refresh(state)
     plan = PlannedUpdate(
         request,
         flags,
-        request.environment,
+        environment,
         Fingerprint.of(stack, state),
         is_resumed=is_resumed,
         is_first=stack.has_cluster and not state.cluster.only(tokens.KUBECONFIG),
@@ -156,13 +170,12 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     )
     if request.skip_preview:
         return _without_preview(plan)
-    with ExitStack() as ports:
-        ports.enter_context(plan.open_ports())
-        return _preview(plan, state, ports)
+    with plan.open_ports():
+        return _preview(plan, state)
 
 
-def _preview(plan: PlannedUpdate, state: StateIndex, ports: ExitStack) -> PlannedUpdate:
-    """Return the plan with its preview. A gateway's ports stay open until ``ports`` closes."""
+def _preview(plan: PlannedUpdate, state: StateIndex) -> PlannedUpdate:
+    """Return the plan with its preview. The caller opens a gateway's ports."""
     request, stack = plan.request, plan.request.stack
     if plan.is_resumed:
         wait_for_unfinished_nodes(stack)
@@ -178,8 +191,6 @@ def _preview(plan: PlannedUpdate, state: StateIndex, ports: ExitStack) -> Planne
         return plan_update(request)
     plan, state = _as_previewed(plan, state, preview)
     stored = StackState(stack, state)
-    if preview.steps and not preview.errors and not plan.is_first:  # The summary asks the nodes about these steps.
-        ports.enter_context(reaching_nodes_before_update(stack))
     changes = _summarize(plan, preview, stored)
     if request.refresh and changes.edits(overwritten=False):
         # Only now is it known which nodes need their config again, and the program must check those steps too.

@@ -93,7 +93,7 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
                 require_dead_holders(target, blocking_holders(target, result.cause), force=False)
             recover_dead_update(target, yes=request.yes)
         return _confirm_and_apply(lambda: plan_again(plan))
-    if result.report.unverified:
+    if result.report.unverified or (result.report.caveats and not plan.has_steps):
         on_unverified()
     if plan.has_steps or result.code:
         held = list(plan.changes.rollout.held) if plan.changes else []

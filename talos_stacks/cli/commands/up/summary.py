@@ -71,7 +71,7 @@ def log_line(log: Path) -> str:
 
 def without_changes(stack: str, result: UpdateResult) -> str:
     """Return the conclusion of a successful update that had no steps."""
-    if problems := result.report.unverified:
+    if problems := result.report.unverified or result.report.caveats:
         return printable(f"{stack} has nothing to apply, but {'; '.join(problems)}.")
     return f"{stack} is up to date."
 
