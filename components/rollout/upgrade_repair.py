@@ -46,6 +46,8 @@ class UpgradeRepair(RolloutPart):
         from talos_stacks.lifecycle.talos_upgrade.rollback import roll_back  # not needed in a preview
 
         node = operation.node
+        if await self._probe.is_ready(node) and not await self._probe.find_unhealthy([node]):
+            return  # It has recovered since the plan, so it is upgraded like any other node, behind the gates.
         task = Outage(**outage_fields(self._topology, node, self._control_planes))
         await roll_back(task, self._state.releases[node.name], await self._credentials(), self._wait_options.report)
 

@@ -85,6 +85,7 @@ async def catch_up(
                 kubernetes_nodes = await nodes_by_address(search.control_planes(), credentials, wait_options)
     obstacles |= search.describe_moved(retiring)
     unchecked = names - search.found.keys()
+    has_kubernetes = not isinstance(kubernetes_nodes, Unknown)
     if isinstance(kubernetes_nodes, Unknown):
         unchecked |= _find_upgrading(state, names)
         kubernetes_nodes = {}
@@ -94,7 +95,8 @@ async def catch_up(
         if observed := search.found.get(name):
             node = kubernetes_nodes.get(observed.location.machine.address)
             marker = marker_in(node.annotations) if node else None
-            found[name] = (observed.location, marker)
+            if has_kubernetes or state.nodes[name].is_controlplane:  # Without it, a working worker can be unready.
+                found[name] = (observed.location, marker)
             caught_up = _with_address(caught_up, name, observed.location, str(topology.node(name).address))
             caught_up = _with_talos(caught_up, name, observed, marker)
             caught_up = _with_config(caught_up, name, observed.location)

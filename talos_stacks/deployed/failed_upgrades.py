@@ -15,6 +15,7 @@ from talos_stacks.deployed.found_work import with_talos, with_unbooted
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState, InstalledTalos
 from talos_stacks.health import etcd
+from talos_stacks.health.conditions import is_api_server_failing
 from talos_stacks.health.polling import retry_unknown
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.unmet import Unknown
@@ -26,7 +27,7 @@ from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.releases.versions import Contract, ImageRef, parse_tag, release_of
-from talos_stacks.topology import Topology
+from talos_stacks.topology import Node, Topology
 
 
 def talos_in(installer: str) -> InstalledTalos:
@@ -50,9 +51,8 @@ async def with_rollbacks(
         if not pending.talos_upgrade(topology.node(name)):
             return None
         previous = _previous_talos(stored, caught_up, location, marker)
-        if previous and await retry_unknown(partial(_is_ready, client_pool, location, marker), QUICK_PROBE) is False:
-            return previous
-        return None
+        query = partial(_is_ready, client_pool, topology.node(name), location, marker)
+        return previous if previous and await retry_unknown(query, QUICK_PROBE) is False else None
 
     async with QUICK_PROBE.client_pool(credentials) as client_pool:
         for name, previous in zip(found, await asyncio.gather(*map(find_previous, found)), strict=True):
@@ -87,7 +87,10 @@ def _previous_talos(
     return previous
 
 
-async def _is_ready(client_pool: ClientPool, location: Location, marker: Marker | None) -> bool | Unknown:
+async def _is_ready(client_pool: ClientPool, node: Node, location: Location, marker: Marker | None) -> bool | Unknown:
+    """Talos can report a control plane as ready although its API server fails, which an installation needs."""
+    if node.is_controlplane and await is_api_server_failing(client_pool, location.machine) is True:
+        return False
     try:
         return is_ready(await (await client_pool.client(location.machine)).machine_status(), marker)
     except TalosError as error:

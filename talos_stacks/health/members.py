@@ -9,8 +9,8 @@ from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus
 UNREACHABLE = "cannot connect to any control plane, so the state of etcd is unknown"
 UNREACHABLE_HINT = "check the route, the credentials and the machines' power with `talos-stacks doctor`"
 _NOT_RUNNING_HINT = (
-    "if the first update has not finished, remove its cause and run `talos-stacks up`, which bootstraps etcd; if the"
-    " control planes have lost their data, run `talos-stacks etcd restore SNAPSHOT`"
+    "after a failed update, remove or revert its cause and run `talos-stacks up`, which bootstraps etcd or rolls an"
+    " upgrade back; if the control planes have lost their data, run `talos-stacks etcd restore SNAPSHOT`"
 )
 
 

@@ -43,6 +43,7 @@ class Observer:
         self._node = node
         self._wait_options = wait_options
         self._adopt = adopt
+        self._has_failed_target = False
 
     async def observe(self) -> UpgradeObservation | None:
         """Return the node's state, or None if it is being adopted and is in maintenance mode.
@@ -63,7 +64,12 @@ class Observer:
                     ) from None
                 return None
 
-        return await poll_until(self._machine, probe, self._wait_options)
+        try:
+            return await poll_until(self._machine, probe, self._wait_options)
+        except NotReady as error:
+            if self._has_failed_target:  # Kubernetes is down with this control plane, so its marker cannot be read.
+                error.hint = _REVERT_HINT
+            raise
 
     async def wait_until_ready(self, marker: Marker | None) -> None:
         """Wait until the node has finished booting, and is as ready as before the marker's installation."""
@@ -96,6 +102,7 @@ class Observer:
         tag, schematic, boot = (await client.version()).tag, await client.schematic(), await client.boot_id()
         status = await client.machine_status()
         is_target = self._release.is_met_by(tag, schematic)
+        self._has_failed_target = is_target and self._release.is_control_plane and not is_ready(status, None)
         marker, cordoned = await self._read_annotations(fail_fast=self._adopt and is_target)
         version = parse_tag(tag)
         lifecycle = version is None or has_lifecycle_service(version)

@@ -86,12 +86,19 @@ async def test_revert_rolls_the_node_back_without_waiting_for_it(fail, plan, nam
     assert_runs(stack, VERSION)
 
 
-async def test_failed_upgrade_names_one_next_step_and_its_repetition_changes_nothing(fail, plan):
-    stack = await fail("w1")
+async def test_version_that_breaks_the_only_api_server_is_rolled_back(fail, plan):
+    stack = await fail("cp1", defect="api_server")
+    assert (await stack.up(plan(SMALL))).is_success
+    assert_runs(stack, VERSION)
+
+
+@pytest.mark.parametrize("name", SMALL.nodes)
+async def test_failed_upgrade_names_one_next_step_and_its_repetition_changes_nothing(fail, plan, name):
+    stack = await fail(name)
     assert "revert the change and run `talos-stacks up`" in " ".join(stack.failure.summary.split())
     assert "talosctl" not in stack.failure.summary
     assert not (await stack.up(plan(SMALL, talos=BAD))).is_success
-    assert reboots(stack, "w1") == []
+    assert reboots(stack, name) == []
 
 
 @pytest.mark.parametrize("name", SMALL.nodes)
@@ -147,11 +154,30 @@ async def test_rollback_is_sent_again_only_if_it_has_not_arrived(fail, plan, err
 async def test_node_that_talos_has_rolled_back_in_the_meantime_gets_no_rollback(fail, plan):
     stack = await fail("w1")
     machine = stack.memory["w1"]
-    machine.is_flipped = True
-    stack.memory.after("MachineStatuses w1", machine.boot, skip=1)
-    outcome = await stack.up(plan(SMALL))
+    machine.is_flipped, machine.booting_seconds = True, 20
+    stack.memory.after("MachineStatuses w1", lambda: machine.boot(at_once=False), skip=1)
+    outcome = await stack.up(plan(SMALL, timeout=600))
     assert outcome.is_success and "rolled back" in "".join(outcome.notes)
     assert reboots(stack, "w1") == []
+
+
+async def test_node_that_has_recovered_since_the_plan_gets_no_rollback(fail, plan):
+    stack = await fail("w1", defect="kubelet")
+
+    def recover():
+        stack.memory.defects.kubelet.clear()
+        stack.memory.kubernetes.register(stack.memory["w1"])
+
+    stack.memory.after("MachineStatuses w1", recover, skip=1)
+    outcome = await stack.up(plan(SMALL))
+    assert outcome.is_success and "rolled back" in "".join(outcome.notes)
+    assert reboots(stack, "w1") == ["Install", "Reboot"]
+
+
+async def test_no_worker_is_rolled_back_while_kubernetes_is_down(fail, plan):
+    stack = await fail("w1")
+    stack.memory["cp1"].power_off()
+    assert not (await catch_up(stack.state, plan(SMALL).topology, stack.memory.credentials)).ahead.rollbacks
 
 
 async def test_rollback_that_boots_the_same_version_fails(fail, plan):
