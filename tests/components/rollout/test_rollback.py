@@ -63,6 +63,10 @@ def reboots(stack, name):
     return [call for call, target in calls if target == name and call in ("Rollback", "Install", "Reboot")]
 
 
+async def find_ahead(stack, plan):
+    return (await catch_up(stack.state, plan.topology, stack.memory.credentials)).ahead
+
+
 def assert_runs(stack, version):
     memory = stack.memory
     assert {machine.version for machine in memory.machines.values()} == {version}
@@ -177,7 +181,7 @@ async def test_node_that_has_recovered_since_the_plan_gets_no_rollback(fail, pla
 async def test_no_worker_is_rolled_back_while_kubernetes_is_down(fail, plan):
     stack = await fail("w1")
     stack.memory["cp1"].power_off()
-    assert not (await catch_up(stack.state, plan(SMALL).topology, stack.memory.credentials)).ahead.rollbacks
+    assert not (await find_ahead(stack, plan(SMALL))).rollbacks
 
 
 async def test_rollback_that_boots_the_same_version_fails(fail, plan):
@@ -204,18 +208,30 @@ async def test_installation_by_someone_else_is_not_rolled_back(fail, plan, name)
     assert reboots(stack, name) == []
 
 
+async def test_node_that_failed_for_its_config_only_is_not_rolled_back(deploy, plan):
+    stack = deploy(SMALL)
+    stack.memory.defects.kubelet.add("south")
+    assert not (await stack.up(plan(SMALL, site="south"))).is_success
+    assert not (await find_ahead(stack, plan(SMALL, talos=FIXED))).rollbacks
+
+
+async def test_ready_node_of_an_unfinished_upgrade_is_not_planned_for_a_rollback(fail, plan):
+    stack = await fail("w1")
+    assert (await find_ahead(stack, plan(SMALL))).rollbacks == {"w1"}
+
+
 async def test_installation_that_is_not_booted_yet_is_not_rolled_back(fail, plan):
     stack = await fail("w1")
     machine = stack.memory["w1"]
     marker = Marker(Phase.INSTALLING, machine.boot_id, f"installer:{BAD}", previous=VERSION)
     stack.memory.kubernetes.nodes["w1"]["metadata"]["annotations"][ANNOTATION] = marker.text
-    assert not (await catch_up(stack.state, plan(SMALL).topology, stack.memory.credentials)).ahead.rollbacks
+    assert not (await find_ahead(stack, plan(SMALL))).rollbacks
 
 
 async def test_config_that_the_old_version_cannot_read_prevents_the_rollback(fail, plan):
     stack = await fail("w1")
     stack.memory["w1"].staged_config = stack.memory["w1"].config + "\n---\napiVersion: v1alpha1\nkind: LaterConfig\n"
-    assert not (await catch_up(stack.state, plan(SMALL).topology, stack.memory.credentials)).ahead.rollbacks
+    assert not (await find_ahead(stack, plan(SMALL))).rollbacks
 
 
 async def test_node_that_fails_after_its_release_was_stored_is_rolled_back(deploy, plan):
@@ -289,7 +305,7 @@ async def test_rollback_to_an_etcd_that_cannot_start_is_rejected_at_once(fail, p
 async def test_last_control_plane_is_rolled_back_if_its_new_etcd_has_never_started(fail, plan):
     stack = await fail("cp3", THREE, talos=NEXT_MINOR)
     report_storage_version(stack.memory, "3.6.0")
-    assert (await catch_up(stack.state, plan(THREE).topology, stack.memory.credentials)).ahead.etcd == Contract(3, 6)
+    assert (await find_ahead(stack, plan(THREE))).etcd == Contract(3, 6)
     assert (await stack.up(plan(THREE))).is_success
     assert_runs(stack, VERSION)
 
