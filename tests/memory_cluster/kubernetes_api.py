@@ -181,7 +181,7 @@ class _ObjectRequest:
         return item
 
     def _evict(self):
-        if self._name in self._kubernetes.protected:
+        if self._name in self._kubernetes.protected or self._cluster.workloads.budgets.is_protected(self._get()):
             raise HttpError(429, "Cannot evict pod as it would violate the pod's disruption budget.")
         self._delete(self._body["deleteOptions"])
 

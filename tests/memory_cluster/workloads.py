@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from functools import cache
 
 from talos_stacks.clients.kubernetes.pods import is_ready, ready_seconds
+from tests.memory_cluster.budgets import Budgets
 from tests.memory_cluster.rolling_updates import RollingUpdate
 
 OPERATOR = "example.net/v1"
@@ -25,6 +26,7 @@ class Workloads:
     Attributes:
         capacity: How many pods fit on a Node, apart from those of DaemonSets.
         start_seconds: How long a pod takes to get ready.
+        slow_starts: Replaces that time for the controllers with these names.
         broken: The Nodes on which no container runs, each with the kubelet's reason.
         crashes: ``crashes(pod, started)`` says whether a container that has started at that time is in a crash loop.
         cut: The sets of two Nodes between which the pod network drops all packets.
@@ -41,8 +43,10 @@ class Workloads:
         self._updates = {}  # by the name of the controller
         self._started = {}  # the boot and the time of each pod's container, by UID
         self._numbers = itertools.count(1)
+        self.budgets = Budgets(cluster.kubernetes)
         self.capacity = 110
         self.start_seconds = 0.0
+        self.slow_starts = {}
         self.broken = {}
         self.crashes = lambda _pod, _started: False
         self.cut = []
@@ -142,10 +146,11 @@ class Workloads:
                 controller["status"] = {key: count for key, count in counts.items() if count}
             if self.is_manager_running and (update := self._updates.get(controller["metadata"]["name"])):
                 update.report()
+        self.budgets.reconcile()
 
     def _control(self, controller):
         owner, update = _owner(controller), self._updates.get(controller["metadata"]["name"])
-        replaced = update.outdated() if update else ()
+        replaced = self._outdated(controller, update) if update else ()
         for pod in self.pods_of(controller):
             is_orphan = pod["spec"].get("nodeName") not in (None, *self._kubernetes.nodes)
             if is_orphan or pod in replaced or (pod["metadata"]["ownerReferences"] != [owner] and not update):
@@ -165,6 +170,12 @@ class Workloads:
             self._remove(pod)
         for _ in range(wanted - len(pods)):
             self._create(controller)
+
+    def _outdated(self, controller, update):
+        """The next pod goes as soon as the last one is ready, so no poll finds them all ready in between."""
+        for pod in self.pods_of(controller):
+            self._run(pod)
+        return update.outdated()
 
     def _create(self, controller, **spec):
         name, owner = controller["metadata"]["name"], _owner(controller)
@@ -253,7 +264,8 @@ class Workloads:
             self._report_failed_sandbox(pod)
             return
         if self._started.get(uid, ("", 0))[0] != machine.boot_id:
-            self._started[uid] = (machine.boot_id, now + self.start_seconds)
+            seconds = self.slow_starts.get(pod["metadata"]["labels"]["app"], self.start_seconds)
+            self._started[uid] = (machine.boot_id, now + seconds)
         container = {"name": "app", "containerID": f"containerd://{_container_id(pod, machine.boot_id)}"}
         started = self._started[uid][1]
         ready = {"type": "Ready", "status": str(now >= started)}
