@@ -5,6 +5,7 @@ import pytest
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.kubernetes.controllers import Controller
 from talos_stacks.health.workload.baseline import Loss, read_baselines
+from talos_stacks.health.workload.relapses import ReadyPods
 from talos_stacks.health.workload.rolling_update import _max_unavailable
 from talos_stacks.health.workload.shortfalls import NO_NODE, ChangedNode, ShortfallSearch
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
@@ -37,6 +38,11 @@ class Check:
         shortfalls = await search.find(self.baselines)
         self.baselines = search.returned or self.baselines
         return not shortfalls
+
+    async def looks_complete(self):
+        """Return whether the quick look at all workloads spares this one a poll."""
+        ready = await ReadyPods.read(self._api, self.baselines)
+        return all(ready.meets(baseline, self._name) for baseline in self.baselines)
 
     async def _node(self):
         return next(node for node in await nodes.nodes(self._api) if node.name == self._name)
@@ -142,8 +148,12 @@ async def test_workload_without_a_ready_pod_is_never_excused(memory, check, kind
     shop = add(memory, kind)
     await check.come_back()
     crash_on(memory, *WORKERS)
-    memory.workloads.roll(shop, {"maxUnavailable": 4, "partition": 1}, **NEW)
-    let_time_pass(memory, 180)
+    memory.workloads.roll(shop, {"maxUnavailable": 4}, **NEW)
+    for pod in memory.workloads.pods_of(shop):
+        del memory.kubernetes.pods[pod["metadata"]["name"]]
+    memory.workloads.reconcile()
+    memory.workloads.is_manager_running = False
+    shop["status"]["updatedReplicas"] = 3  # The last old pod has only just gone.
     assert not await check.passes(trusts_status=True)
 
 
@@ -231,6 +241,77 @@ async def test_update_that_a_partition_holds_back_excuses_no_deleted_pod(memory,
     memory.workloads.is_manager_running = False
     evict(memory)
     assert not await check.passes()
+
+
+async def test_update_does_not_excuse_an_old_pod_that_is_only_reported_as_ready(memory, check):
+    shop = add(memory)
+    await check.come_back()
+    memory.workloads.roll(shop, **NEW)
+    memory.workloads.silent.add("w1")
+    memory.workloads.broken["w1"] = "no runtime"
+    assert not await check.passes()
+
+
+async def test_update_does_not_excuse_a_daemon_set_that_has_not_come_back_to_the_changed_node(memory, check):
+    shop = add(memory, "DaemonSet")
+    await check.begin("w4")
+    memory.workloads.roll(shop, **NEW)
+    memory.workloads.reconcile()
+    memory.workloads.is_manager_running = False
+    del memory.kubernetes.pods[memory.workloads.pods_of(shop)[-1]["metadata"]["name"]]
+    assert not await check.passes()
+
+
+@pytest.mark.parametrize(("phase", "node"), [("Running", "w1"), ("Failed", "w4")])
+async def test_old_pod_that_is_being_deleted_or_has_ended_does_not_count_against_an_update(memory, check, phase, node):
+    shop = add(memory)
+    await check.begin("w4")
+    memory.workloads.roll(shop, nodeSelector={"no": "node"})
+    memory.workloads.reconcile()
+    memory.workloads.is_manager_running = False
+    old = memory.workloads.pods_of(shop)[0]
+    metadata = old["metadata"] | {"name": "old", "deletionTimestamp": "now" if phase == "Running" else None}
+    memory.kubernetes.add("pods", {"metadata": metadata, "spec": {"nodeName": node}, "status": {"phase": phase}})
+    assert await check.passes()
+
+
+async def test_min_ready_seconds_of_a_new_pod_do_not_count_as_a_slow_start(memory, check):
+    shop = add(memory)
+    await check.come_back()
+    memory.workloads.roll(shop)
+    let_time_pass(memory, 180)
+    memory.workloads.is_manager_running = False
+    shop["spec"]["minReadySeconds"] = 620
+    let_time_pass(memory, 700)
+    assert await check.passes()
+
+
+async def test_newest_revision_is_the_own_one_with_the_highest_number(memory, check):
+    shop = add(memory)
+    await check.come_back()
+    memory.workloads.roll(shop, **NEW)
+    old, new = memory.kubernetes.objects["replicasets"].values()
+    annotations = {"deployment.kubernetes.io/revision": "9"}
+    orphan = old | {"metadata": old["metadata"] | {"name": "a-b", "annotations": annotations, "ownerReferences": []}}
+    memory.kubernetes.objects["replicasets"] = {item["metadata"]["name"]: item for item in (new, old, orphan)}
+    assert await check.passes()
+
+
+async def test_finished_update_costs_no_request(memory, check):
+    memory.workloads.roll(add(memory), **NEW)
+    for _ in WORKERS:
+        let_time_pass(memory, 180)
+    await check.come_back()
+    assert not memory.requests("list replicasets")
+
+
+@pytest.mark.parametrize("kind", [*KINDS, "Database"])
+async def test_quick_look_notices_one_crashing_pod(memory, check, kind):
+    add(memory, kind)
+    await check.come_back()
+    assert await check.looks_complete()
+    crash_on(memory, "w1")
+    assert not await check.looks_complete()
 
 
 @pytest.mark.parametrize(("spec", "needed"), [(NEW, 4), ({"nodeSelector": {"no": "node"}}, 3)])

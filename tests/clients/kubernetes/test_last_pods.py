@@ -9,6 +9,8 @@ from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError
 
+GUARD = DrainGuard([Reference("Deployment", "default", "shop", "apps")], ["w2"])
+
 
 def gather_on_w1(memory, kind="Deployment", replicas=2):
     """Add a workload whose pods are all on w1, and take ten seconds to start elsewhere."""
@@ -89,8 +91,26 @@ async def test_last_pod_stays_if_its_replacement_gets_no_sandbox_on_a_changed_no
     if not has_events:
         memory.fail("list events", HttpError(503))
     with pytest.raises(ReplacementError):
-        await start_drain(memory, 30, DrainGuard([Reference("Deployment", "default", "shop", "apps")], ["w2"]))
+        await start_drain(memory, 30, GUARD)
     assert memory.workloads.ready_on(shop) == ["w1"]
+
+
+async def test_last_pod_stays_if_its_replacement_crashes_on_a_changed_node(memory):
+    shop = gather_on_w1(memory)
+    memory.workloads.crashes = lambda pod, _: pod["spec"]["nodeName"] == "w2"
+    with pytest.raises(ReplacementError):
+        await start_drain(memory, 30, GUARD)
+    assert memory.workloads.ready_on(shop) == ["w1"]
+
+
+@pytest.mark.parametrize("start_seconds", [10, 100])
+async def test_drain_does_not_stop_for_a_replacement_that_gets_its_sandbox_late(memory, start_seconds):
+    shop = gather_on_w1(memory)
+    memory.workloads.start_seconds = start_seconds
+    memory.workloads.broken["w2"] = "no sandbox"
+    memory.clock.later(5, memory.workloads.broken.clear)
+    await start_drain(memory, 30, GUARD)
+    assert "w1" not in memory.workloads.ready_on(shop)
 
 
 @pytest.mark.parametrize(("name", "changed"), [("other", "w2"), ("shop", "cp1")])

@@ -81,11 +81,20 @@ async def test_pods_of_a_large_workload_that_are_only_reported_as_ready_do_not_c
     assert "it has 12" in await failure(memory, break_network, surge)
 
 
-async def test_error_has_the_warning_of_a_static_pod(memory):
+async def test_pod_whose_container_has_exited_does_not_count(memory):
+    add_shop(memory)
+    running = memory.workloads.containers
+    memory.workloads.containers = lambda machine: [item | {"status": "CONTAINER_EXITED"} for item in running(machine)]
+    assert "its container app does not run" in await failure(memory)
+
+
+async def test_error_has_the_latest_warning_of_a_static_pod(memory):
     pod = memory.kubernetes.add_pod("proxy-w1", "w1", "Node", annotations={"kubernetes.io/config.mirror": "hash"})
     pod["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
-    event = {"type": "Warning", "reason": "FailedMount", "message": "no such path", "involvedObject": {"uid": "hash"}}
-    memory.kubernetes.add("events", event | {"metadata": {"name": "mount", "namespace": "default"}})
+    event = {"type": "Warning", "message": "no such path", "involvedObject": {"uid": "hash"}}
+    for day, reason in enumerate(("Unhealthy", "FailedMount"), 1):
+        fields = {"reason": reason, "lastTimestamp": f"2026-01-0{day}T00:00:00Z"}
+        memory.kubernetes.add("events", event | fields | {"metadata": {"name": reason, "namespace": "default"}})
     assert "(FailedMount: no such path)" in await failure(memory, lambda _: pod["status"].pop("conditions"))
 
 
