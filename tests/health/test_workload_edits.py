@@ -269,6 +269,7 @@ async def test_old_pod_that_is_being_deleted_or_has_ended_does_not_count_against
     memory.workloads.roll(shop, nodeSelector={"no": "node"})
     memory.workloads.reconcile()
     memory.workloads.is_manager_running = False
+    memory.workloads.silent.add(node)
     old = memory.workloads.pods_of(shop)[0]
     metadata = old["metadata"] | {"name": "old", "deletionTimestamp": "now" if phase == "Running" else None}
     memory.kubernetes.add("pods", {"metadata": metadata, "spec": {"nodeName": node}, "status": {"phase": phase}})

@@ -191,7 +191,7 @@ class Workloads:
         )
         pod["spec"] = controller["spec"]["template"]["spec"] | spec
         pod["status"] = {"phase": "Pending"}
-        pod["metadata"]["creationTimestamp"] = _timestamp(int(time.time()))
+        pod["metadata"].setdefault("creationTimestamp", _timestamp(int(time.time())))
         if update := self._updates.get(name):
             update.label(pod)
 
