@@ -218,6 +218,9 @@ async def test_node_that_failed_for_its_config_only_is_not_rolled_back(deploy, p
 async def test_ready_node_of_an_unfinished_upgrade_is_not_planned_for_a_rollback(fail, plan):
     stack = await fail("w1")
     assert (await find_ahead(stack, plan(SMALL))).rollbacks == {"w1"}
+    stack.memory.defects.boot.clear()
+    stack.memory["w1"].boot()
+    assert not (await find_ahead(stack, plan(SMALL))).rollbacks
 
 
 async def test_installation_that_is_not_booted_yet_is_not_rolled_back(fail, plan):
