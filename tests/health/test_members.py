@@ -102,4 +102,5 @@ def test_member_at_the_old_address_of_a_control_plane_gets_no_advice_to_reset_it
     ],
 )
 def test_vote_is_reported_as_missing_only_if_that_is_known(states, ignored, missing):
-    assert nodes_in(" ".join(cluster_of(states).describe_missing_votes(ignored))) == missing
+    lines = cluster_of(states).describe_missing_votes(ignored)
+    assert [nodes_in(line)[0] for line in lines] == missing

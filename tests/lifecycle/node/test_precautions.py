@@ -215,7 +215,7 @@ async def test_alarm_stops_a_change_that_cannot_end_it(memory, operation, name):
 async def test_unfinished_upgrade_stops_a_reboot(memory, operation, boot, unmet):
     mark_upgrade(memory, "w1", boot=boot)
     memory["w1"].unmet = unmet
-    assert "up --refresh" in await refusal(memory, operation, "w1")
+    assert "run `talos-stacks up` first" in await refusal(memory, operation, "w1")
     assert steps(memory) == []
 
 
