@@ -2,6 +2,7 @@
 
 import asyncio
 import atexit
+import contextlib
 import os
 import sys
 import warnings
@@ -27,6 +28,8 @@ Pulumi.yaml has the same range, but versions from 2025 and earlier ignore that k
 
 _CLEANUPS: dict[asyncio.AbstractEventLoop, list[Callable[[], Awaitable[None]]]] = {}
 """The Automation API runs several programs in one process, each with its own event loop."""
+_LAST_ACTIONS: dict[asyncio.AbstractEventLoop, contextlib.AsyncExitStack] = {}
+_wait_for_pulumi = stack._wait_for_shutdown
 
 
 def require_pulumi_version() -> None:
@@ -81,6 +84,7 @@ async def _end_run(running_loop: Callable[[], object] = asyncio._get_running_loo
         await settings._shutdown_callbacks()  # type: ignore[no-untyped-call]
     finally:
         if running_loop():
+            _LAST_ACTIONS.pop(asyncio.get_running_loop(), None)
             for cleanup in _CLEANUPS.pop(asyncio.get_running_loop(), ()):
                 await cleanup()
 
@@ -88,15 +92,16 @@ async def _end_run(running_loop: Callable[[], object] = asyncio._get_running_loo
 def after_last_step(action: Callable[[], Awaitable[None]]) -> None:
     """Await a function once Pulumi has run all steps, including the deletions. A program that fails never gets there.
 
-    This changes the whole process, so it is not for an inline program.
+    A later function runs first, and its error still fails the update.
     """
-    wait_for_pulumi = stack._wait_for_shutdown
+    _LAST_ACTIONS.setdefault(asyncio.get_running_loop(), contextlib.AsyncExitStack()).push_async_callback(action)
+    vars(stack).update(_wait_for_shutdown=_wait_and_act, _shutdown_callbacks=_end_run)
 
-    async def wait_and_act() -> None:
-        await wait_for_pulumi()
-        await action()
 
-    vars(stack)["_wait_for_shutdown"] = wait_and_act
+async def _wait_and_act() -> None:
+    await _wait_for_pulumi()
+    if actions := _LAST_ACTIONS.get(asyncio.get_running_loop()):
+        await actions.aclose()
 
 
 def parallel_steps() -> int:

@@ -1,6 +1,6 @@
 """Decide what an update stores before it changes a node, and whether it has finished (ADR 69)."""
 
-from collections.abc import Awaitable, Callable, Mapping, Set
+from collections.abc import Collection, Mapping, Set
 from dataclasses import replace
 
 from talos_stacks.clients.talos import Credentials
@@ -8,18 +8,9 @@ from talos_stacks.deployed.catch_up import catch_up
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import Ahead, DeployedState
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.rollout.outcome import NodesInState, OutcomeCheck
-from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_state.begun_update import BegunUpdate, Targets
+from talos_stacks.pulumi_state.begun_update import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.topology import Topology
-
-
-def report_unverified(report: Report, problem: str) -> None:
-    """Warn about what the end of an update could not check, and pass it on to the command's summary."""
-    warn(report, f"not verified: {problem}")
-    send(ProgramReport(unverified=[problem]))
 
 
 class UpdateRecord:
@@ -33,16 +24,22 @@ class UpdateRecord:
         self.leaving = state.memberships - {node.name for node in topology.nodes}
         """The nodes that this update removes."""
 
-    def begin(self) -> BegunUpdate:
-        """Return the targets of this update, and the earlier ones that a node may still have."""
+    def begin(self, rejoining: Collection[str] = ()) -> BegunUpdate:
+        """Return the targets of this update, and the earlier ones that a node may still have.
+
+        ``rejoining`` names the nodes that it replaces. Like new ones, they may end up without a Node to annotate.
+        """
         state = self._state
         open_nodes = state.ahead.nodes | state.ahead.unchecked | self._held | self._no_longer_leaving | self.leaving
         targets = dict(state.begun.only(open_nodes).targets)
-        for name in self._changed_earlier - open_nodes:  # until an update finishes, however often this one fails
-            targets[name] = Targets() if state.begun.targets[name].is_join else Targets([state.nodes[name].text])
+        for name in state.changed.names:  # until an update finishes, however often this one fails
+            if name in self._configs and name not in open_nodes:
+                is_still_new = name in state.changed.new and self._configs[name] == state.nodes[name].text
+                targets[name] = Targets() if is_still_new else Targets([state.nodes[name].text])
         for name, config in self._configs.items():
-            if name not in state.nodes:
+            if name not in state.nodes or name in rejoining:
                 targets.setdefault(name, Targets())
+            if name not in state.nodes:
                 continue
             address = str(self._topology.node(name).address)
             if address != state.addresses[name]:
@@ -56,19 +53,14 @@ class UpdateRecord:
                 targets[name] = targets[name].adding(renamed)
         return BegunUpdate(targets, is_unfinished=True)
 
-    async def finish(
-        self, credentials: Credentials, wait_options: WaitOptions, uncordon: Callable[[], Awaitable[object]]
-    ) -> Set[str]:
-        """Check the nodes once all have taken their steps, and warn about those that are not verified.
+    @property
+    def suspects(self) -> ChangedNodes:
+        """The nodes that must be seen healthy before this update has finished, whatever their Nodes say."""
+        changed = self._state.changed
+        return ChangedNodes(changed.names | self._no_longer_leaving, changed.new | self._no_longer_leaving)
 
-        Returns the nodes that the next update must query. Raises OperationError if own work is unfinished.
-        """
-        check = OutcomeCheck(self._topology, credentials, wait_options)
-        await check.wait_for_members(self._no_longer_leaving - self._held)
-        changed = self._changed_earlier
-        known = NodesInState(changed, changed & self._state.begun.joining, self.leaving)
-        for problem in await check.run(self._state.ahead.unchecked, uncordon, known):
-            report_unverified(wait_options.report, problem)
+    async def finish(self, credentials: Credentials) -> Set[str]:
+        """Return the nodes that the next update must query. Raises OperationError if one has unplanned changes."""
         late = (await catch_up(self._expected_of_unchecked_nodes(), self._topology, credentials)).ahead
         if late.nodes:
             raise OperationError(
@@ -76,19 +68,6 @@ class UpdateRecord:
                 " changes of the update that did not finish; run `up` again"
             )
         return late.unchecked | self._held
-
-    @property
-    def _changed_earlier(self) -> Set[str]:
-        """The nodes that have the config of an unfinished update. Pulumi has stored it even if their gates failed."""
-        begun, applied = self._state.begun, self._state.nodes
-        if not begun.is_unfinished:
-            return set()
-        return {
-            name
-            for name, targets in begun.targets.items()
-            if name in applied and name in self._configs
-            if targets.is_join or applied[name].text in targets.configs
-        }
 
     @property
     def _no_longer_leaving(self) -> Set[str]:

@@ -51,6 +51,9 @@ class ChangedNodes:
     """Those for which that config was the first."""
 
 
+NONE_CHANGED = ChangedNodes()
+
+
 @dataclass(frozen=True)
 class BegunUpdate:
     """The nodes that may have more than the state says."""

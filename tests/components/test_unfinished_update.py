@@ -47,7 +47,7 @@ def known(value):
 @pytest.fixture
 def program(empty_memory, tmp_path, monkeypatch):
     """A running program with the deployed nodes. ``stored`` has the outputs that Pulumi has written to the state."""
-    run = SimpleNamespace(nodes=empty_memory, is_preview=False, warnings=[], registered={}, stored={})
+    run = SimpleNamespace(nodes=empty_memory, is_preview=False, warnings=[], registered={}, stored={}, last_actions=[])
     run.uncordon = AsyncMock()
     for node in TOPOLOGY.nodes:
         role = "controlplane" if node.is_controlplane else "worker"
@@ -59,6 +59,7 @@ def program(empty_memory, tmp_path, monkeypatch):
         run.stored = outputs | {TARGETS: await outputs[TARGETS].future()}
 
     monkeypatch.setattr(unfinished_update, "store_outputs", store)
+    monkeypatch.setattr(unfinished_update, "after_last_step", run.last_actions.append)
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: run.is_preview)
     monkeypatch.setattr(pulumi.log, "warn", lambda message, **_: run.warnings.append(message))
     monkeypatch.setattr(pulumi.log, "info", Mock())
@@ -131,8 +132,10 @@ async def test_update_that_continued_after_an_error_stays_unfinished(program):
 
 async def test_update_fails_while_its_own_cordon_remains(program):
     program.nodes.kubernetes.cordon(WORKER, CORDON)
+    await finish(program, await begin(program))
+    (look_last,) = program.last_actions
     with pytest.raises(pulumi.RunError, match=WORKER):
-        await finish(program, await begin(program))
+        await look_last()
 
 
 @pytest.mark.parametrize(
@@ -144,15 +147,6 @@ async def test_partial_update_does_not_finish_the_work_of_an_earlier_one(program
     finished = await finish(program, await begin(program, replace(STATE, begun=earlier)))
     assert read_back(program, finished).is_unfinished is stays_open
     program.uncordon.assert_awaited_once()
-
-
-@pytest.mark.parametrize("is_reachable", [True, False])
-async def test_update_reports_that_it_could_not_look_for_unfinished_work(program, is_reachable):
-    if not is_reachable:
-        program.nodes.fail("list nodes", HttpError(403))
-    await (await begin(program)).report_open_records(known(program.nodes.credentials))
-    assert ("not verified: no node was checked for a cordon" in str(program.warnings)) is not is_reachable
-    assert is_reachable or reported().unverified
 
 
 @pytest.mark.parametrize(("is_preview", "refresh"), [(True, "true"), (True, "false"), (False, "true")])

@@ -14,7 +14,6 @@ from talos_stacks.deployed import catch_up as module
 from talos_stacks.deployed.found_work import found_work, with_config, with_found_work
 from talos_stacks.deployed.state import Ahead, InstalledTalos
 from talos_stacks.deployed.update_record import UpdateRecord
-from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.try_mode import mark_as_tried
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.address_move.locate import Location
@@ -22,10 +21,8 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
 from talos_stacks.lifecycle.node.early_config import MARK
-from talos_stacks.lifecycle.node.open_records import OpenRecords, nodes_by_address
+from talos_stacks.lifecycle.node.open_records import nodes_by_address
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rollout import outcome
-from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import (
@@ -228,25 +225,12 @@ def test_only_a_begun_upgrade_stays_unchecked_without_kubernetes(catch_up, repor
     assert state.ahead == Ahead(unchecked=unchecked)
 
 
-def test_update_fails_if_its_last_check_finds_the_installation(catch_up, monkeypatch):
+def test_update_fails_if_its_last_check_finds_the_installation(catch_up):
     state = catch_up({OLD: (APPLIED, APPLIED)}, NEW_TALOS, kubernetes=[SILENCE, INSTALLED])
-    monkeypatch.setattr(OutcomeCheck, "run", AsyncMock(return_value=[]))
     record = UpdateRecord(state, PLAN.topology, {WORKER: APPLIED})
     with pytest.raises(OperationError, match=f"{WORKER}: could not be checked when this update began.*run `up` again"):
-        asyncio.run(record.finish(CREDENTIALS, WaitOptions(), AsyncMock()))
+        asyncio.run(record.finish(CREDENTIALS))
     assert record.begin().targets == {WORKER: NEW_TALOS}
-
-
-@pytest.mark.parametrize(
-    ("kubernetes", "unchecked", "names_worker"),
-    [(SILENCE, [WORKER], [True]), (SILENCE, [], [False]), (OpenRecords.of((), ()), [WORKER], [])],
-)
-def test_cordon_check_that_could_not_run_is_reported(kubernetes, unchecked, names_worker, monkeypatch):
-    monkeypatch.setattr(outcome, "read_open_records", AsyncMock(return_value=kubernetes))
-    check = OutcomeCheck(PLAN.topology, CREDENTIALS, WaitOptions())
-    problems = asyncio.run(check.describe_open_records(unchecked))
-    assert [WORKER in problem for problem in problems] == names_worker
-    assert all("no node was checked for a cordon" in problem for problem in problems)
 
 
 def test_list_of_nodes_is_requested_again_after_a_transient_error(monkeypatch):

@@ -121,7 +121,7 @@ def test_prod_is_deployed_broken_reverted_and_destroyed(clone, tmp_path):
 
         with broken_kubelet(clone, "worker-10"):
             assert "kubelet to be healthy" in clone.pulumi(*UP, fails=True)
-            assert "worker-10 has not passed its health gate" in clone.pulumi(*UP, fails=True)
+            assert "worker-10: it has not passed its health gate" in clone.pulumi(*UP, fails=True)
         assert "not verified" not in clone.pulumi(*UP)
 
         destroy(clone)

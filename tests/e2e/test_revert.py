@@ -181,7 +181,7 @@ def test_update_names_a_dead_node_and_fails_only_for_one_that_it_took_down(lab: 
     lab.fault(WORKER, "never-back")
     assert_documented("update-failed", lab.cli("up", "--yes", fails=True))
     (lab.project / "patches" / PATCH.replace("all", "worker")).unlink()
-    assert f"{WORKER} has not returned from a step that an earlier run began" in lab.up(fails=True)
+    assert f"{WORKER}: it has not passed its health gate" in lab.up(fails=True)
 
     control.clear_fault(WORKER, at=lab.run.socket)
     lab.power(WORKER, "cycle")

@@ -8,7 +8,7 @@ from functools import partial
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
+from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.batches import format_batches
@@ -61,10 +61,13 @@ def run(options: argparse.Namespace) -> int:
     try:
         with lock.held() as check:
             run_async(lambda: reboot.run(names, partial(asyncio.to_thread, check)))
+            open_work = None if is_new else find_open_work(context)
     finally:
         if left := [name for name in names if name not in reboot.rebooted]:
             print_progress(f"to continue, run: {resume_command(context.stack, options.project, ['reboot', *left])}")
     print_result(f"rebooted {plural(len(names), 'node')}")
+    if open_work:
+        raise open_work
     return 0
 
 

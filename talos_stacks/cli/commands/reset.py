@@ -4,7 +4,7 @@ import argparse
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.kubeadm_machines import forget_workloads, revert_removals
-from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
+from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
 from talos_stacks.cli.deployed.snapshots import back_up_before
 from talos_stacks.cli.errors import CliError
@@ -104,6 +104,7 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
             lambda: remove_node(membership, context.credentials, print_progress, may_be_dead=is_going_back)
         )
         forget_workloads(context, print_progress, node)
+        open_work = find_open_work(context, besides=node.name)
     if erasure is Erasure.NOT_SEEN:
         warn(print_progress, f"{node.name}: {_KEPT_DISK}")
     else:
@@ -114,6 +115,8 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
     print_result(f"{node.name} {_RESULTS[erasure]}; {advice}")
     if migration and is_going_back:
         print_result(_describe_going_back(migration, node))
+    if open_work:
+        raise open_work
     return 0
 
 

@@ -5,7 +5,7 @@ import argparse
 from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
 from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
+from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -57,6 +57,7 @@ def run(options: argparse.Namespace) -> int:
     try:
         with lock.held():
             run_async(lambda: wipe(spec, context.credentials, print_progress, plan))
+            open_work = find_open_work(context)
     except (CliError, KeyboardInterrupt):
         words = ["wipe", node.name, *(plan.stable_names or options.disks)]
         flags = ["--talosconfig", str(options.talosconfig)] if options.talosconfig else []
@@ -64,6 +65,8 @@ def run(options: argparse.Namespace) -> int:
         raise
     warn_about_erased_disks(context, [node.name])
     print_result(f"{node.name}: {_describe_result(plan)}; the node is schedulable again")
+    if open_work:
+        raise open_work
     return 0
 
 

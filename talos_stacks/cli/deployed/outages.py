@@ -4,6 +4,7 @@ import hashlib
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
@@ -18,12 +19,14 @@ from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 from talos_stacks.lifecycle.node.losses import describe_losses
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.pulumi_cli import locks
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock, remove_killed_command_locks
 from talos_stacks.pulumi_cli.statefiles import can_read_locks
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.pulumi_state.begun_update import NONE_CHANGED
 from talos_stacks.topology import KubeadmNode, Node
 
 
@@ -116,6 +119,23 @@ def warn_about_erased_disks(
     """Name the step that Longhorn needs, now that a command has erased these nodes, except for their ``kept``."""
     for message, hint in run_async(lambda: describe_erased_disks(context.members, context.credentials, erased, kept)):
         warn(f"{message}; {hint}")
+
+
+def find_open_work(context: ClusterContext, *, besides: str = "") -> CliError | None:
+    """Return the error with which a command must end once it has printed its result. Call this under the lock.
+
+    ``besides`` is a node that the command has taken out of the cluster.
+    """
+    changed = context.state.changed if context.state else NONE_CHANGED
+    check = OutcomeCheck(
+        context.topology, context.credentials, context.wait_options, replace(changed, names=changed.names - {besides})
+    )
+    try:
+        run_async(lambda: check.repeat_gates(is_partial=True))
+        run_async(check.require_nothing_open)
+    except CliError as error:
+        return error
+    return None
 
 
 def stack_loss_lines(

@@ -28,7 +28,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.recovery_record import records_on
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.program_report.model import OpenRecord
-from talos_stacks.pulumi_state.begun_update import ChangedNodes
+from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Topology
 
 
@@ -79,26 +79,20 @@ class OpenRecords:
         return {name for name in names if name not in self.nodes or not self.nodes[name].is_reporting}
 
     def due_in(
-        self, topology: Topology, changed: ChangedNodes = ChangedNodes(), failed: Collection[str] = ()
+        self, topology: Topology, changed: ChangedNodes = NONE_CHANGED, failed: Collection[str] = ()
     ) -> list[OpenRecord]:
         """Return the open entries. All entries of a node have the same way out. A check that is off has none.
 
         ``failed`` names the nodes that have just failed their gates, whatever their Nodes say.
         """
-        unseen = {*failed, *self.find_absent(changed.names)} - self.names_with(Work.HEALTH_GATE)
-        records = [
-            *self.records,
-            *(
-                OpenRecord(it.name, Work.HEALTH_GATE, _NOT_PASSED, _FIX_OR_REVERT)
-                for it in topology.nodes
-                if it.name in unseen
-            ),
-        ]
         is_on = {
             Work.SOAK: bool(topology.soak_seconds),
             Work.WORKLOADS: topology.rollout.workload_check.enabled and not is_skipped(),
         }
-        due = [record for record in records if is_on.get(Work(record.kind), True)]
+        due = [record for record in self.records if is_on.get(Work(record.kind), True)]
+        unseen = {*failed, *self.find_absent(changed.names)}.intersection(node.name for node in topology.nodes)
+        for name in unseen.difference(record.node for record in due):
+            due.append(OpenRecord(name, Work.HEALTH_GATE, _NOT_PASSED, _FIX_OR_REVERT))
         due.sort(key=lambda record: (record.node, list(Work).index(Work(record.kind))))
         held = {node.name for node in topology.held}
         ways_out = dict.fromkeys(held, _END_HOLD)
@@ -108,7 +102,7 @@ class OpenRecords:
         return [replace(record, way_out=ways_out[record.node], is_held=record.node in held) for record in due]
 
 
-def merge_by_node(records: Iterable[OpenRecord]) -> list[OpenRecord]:
+def combine_per_node(records: Iterable[OpenRecord]) -> list[OpenRecord]:
     """Return one entry for each node in a result of `OpenRecords.due_in`. It has all causes, and the one way out."""
     merged: dict[str, OpenRecord] = {}
     for record in records:
@@ -129,7 +123,7 @@ async def read_open_records(
 
 
 async def read_deployed_records(
-    topology: Topology, addresses: Mapping[str, str], credentials: Credentials, changed: ChangedNodes = ChangedNodes()
+    topology: Topology, addresses: Mapping[str, str], credentials: Credentials, changed: ChangedNodes = NONE_CHANGED
 ) -> list[OpenRecord] | Unknown:
     """Return the records to report before an update. ``addresses`` has each deployed node, which may yet move."""
     deployed = {name: NodeRef(name, address) for name, address in addresses.items()}

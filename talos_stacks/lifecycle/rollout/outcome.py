@@ -1,132 +1,107 @@
-"""The last check of an update: fail for its unfinished work, and name each node that is not known to run its config."""
+"""The end of a run: repeat the gates for the open records, and fail while one is left."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 
-from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.findings import join_names
-from talos_stacks.health.conditions import BOOTED, healthy_node
-from talos_stacks.health.polling import WaitOptions, label, wait
-from talos_stacks.health.probes import NODE_PROBE
+from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.health import etcd_alarms
+from talos_stacks.health.polling import WaitOptions, label
+from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
 from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, has_unfinished_step, read_open_records
-from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
-from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates
+from talos_stacks.lifecycle.node.open_records import OpenRecords, combine_per_node, read_open_records
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates, Uncordon
 from talos_stacks.machineconfig.diff import normalize_configs
+from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
 
 _CONCURRENCY = 50
-_Answers = dict[str, Mapping[str, str] | TalosError]
-
-
-@dataclass(frozen=True)
-class NodesInState:
-    """What the state says about nodes beyond their records, by name."""
-
-    changed: Collection[str] = ()
-    """The nodes that have the config of an update that did not finish, and may have failed their gates."""
-    joined: Collection[str] = ()
-    """Those of ``changed`` for which that config was the first."""
-    leaving: Collection[str] = ()
-    """The nodes that Pulumi removes after this check."""
+_LAST_LOOK_SECONDS = 60.0
+"""How long the last look waits for Kubernetes. The run may just have restarted the only API server."""
+_OTHER_WAYS = "to go on without a node, or to accept a loss, see docs/how-to/failed-update.md#give-up-an-entry"
 
 
 class OutcomeCheck:
-    """Runs once every node has taken its steps. The caller must hold the stack's lock."""
+    """Call `repeat_gates` once every node has taken its steps, and `require_nothing_open` as the very last thing.
 
-    def __init__(self, topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
+    The caller must hold the stack's lock. ``failures`` has the error of each node that has failed its gates.
+    """
+
+    def __init__(
+        self,
+        topology: Topology,
+        credentials: Credentials,
+        wait_options: WaitOptions,
+        changed: ChangedNodes = NONE_CHANGED,
+    ) -> None:
         self._topology = topology
-        self._nodes = [node for node in topology.nodes if not node.hold]
         self._credentials = credentials
         self._wait_options = wait_options
-        self._gates = RepeatedGates(topology, credentials, wait_options)
+        self._changed = changed
         self._slots = asyncio.Semaphore(_CONCURRENCY)
+        self.failures: Mapping[str, str] = {}
 
-    async def wait_for_members(self, names: Collection[str]) -> None:
-        """Wait until nodes whose removal was given up are healthy members. Raises OperationError."""
-        nodes = [node for node in self._nodes if node.name in names]
-        checks = [(node, healthy_node(is_control_plane=node.is_controlplane)) for node in nodes]
-        try:
-            await wait(checks, self._credentials, wait_options=self._wait_options)
-        except NotReady as error:
-            raise OperationError(
-                f"{error}\nan earlier update began to remove {join_names(sorted(names))}; `talos-stacks up`"
-                " lets a node that has left join again, and `retire: true` finishes the removal"
-            ) from None
+    async def repeat_gates(
+        self, uncordon: Uncordon | None = None, leaving: Collection[str] = (), *, is_partial: bool = False
+    ) -> None:
+        """Raise OperationError if a node fails, so that the nodes in ``leaving`` stay.
 
-    async def run(
-        self,
-        unchecked: Collection[str],
-        uncordon: Callable[[], Awaitable[object]],
-        known: NodesInState = NodesInState(),
-    ) -> list[str]:
-        """Return why nodes are not verified. Raises OperationError if our own unfinished work is the cause.
-
-        ``unchecked`` names the nodes that an unfinished update meant to change, and that could not be checked since.
-        ``uncordon`` removes the cordons of earlier runs.
+        A run that ``is_partial`` or a repair must get its work done. It gives the nodes only seconds, and fails later.
         """
-        answers = await self._query(self._nodes)
-        if taken_down := await self._find_taken_down(_silent(self._nodes, answers), unchecked, known.joined):
-            await self._wait_for_return(taken_down)
-            answers |= await self._query(taken_down)
-        await uncordon()
-        records = await self._read_records()
-        if not isinstance(records, Unknown):
-            self._require_uncordoned(records)
-        problems = await self._repeat_gates(answers, known, records)
-        problems += [f"{node.name} is held" for node in self._topology.held]
-        for node in self._nodes:
-            if problem := self._describe(node, answers[node.name]):
-                problems.append(problem)
-        return problems
+        answer = await self._read_records(QUICK_PROBE)
+        records = OpenRecords.of((), ()) if isinstance(answer, Unknown) else answer  # The last look reads them again.
+        has_entries = bool(records.records or self._changed.names)
+        is_brief = has_entries and (is_partial or await self._is_repair(leaving))
+        gates = RepeatedGates(self._topology, self._credentials, self._wait_options, is_brief=is_brief)
+        self.failures = await gates.run(records, self._changed, uncordon)
+        if self.failures and not is_brief:
+            await self.require_nothing_open()
 
-    async def repeat_gates(self, known: NodesInState) -> None:
-        """Do only that part of `run`, for an update that stores no beginning. Raises OperationError."""
-        records = await self._read_records()
-        if not isinstance(records, Unknown) and (names := records.names_with(Work.HEALTH_GATE, Work.SOAK)):
-            answers = await self._query([node for node in self._nodes if node.name in names])
-            await self._repeat_gates(answers, known, records)
+    async def require_nothing_open(self) -> None:
+        """Raise OperationError if the list has an entry of a node that is not held, or if it cannot be read."""
+        timeout = min(self._wait_options.timeout, _LAST_LOOK_SECONDS)
+        records = await self._read_records(replace(self._wait_options, timeout=timeout))
+        problems = []
+        if isinstance(records, Unknown):
+            problems.append(
+                f"cannot check the nodes for unfinished work: {records.seen}; run `talos-stacks up` once Kubernetes"
+                " is reachable"
+            )
+            records = OpenRecords.of((), ())
+        # The changed nodes that have passed are no entries.
+        changed = replace(self._changed, names=frozenset())
+        due = [record for record in records.due_in(self._topology, changed, self.failures) if not record.is_held]
+        if due:
+            problems += [*map(str, combine_per_node(due)), _OTHER_WAYS]
+        if problems:
+            raise OperationError("\n".join([*self.failures.values(), *problems]))
 
-    async def clear_passing(self) -> None:
-        """Remove the records of the nodes that pass their gates now. An update of some resources waits for no other."""
-        records = await self._read_records()
-        if not isinstance(records, Unknown):
-            await self._gates.check_briefly(self._nodes, (), records)
+    async def describe_unverified(self) -> list[str]:
+        """Return why nodes are not known to run their configs. None of these reasons is work that a run has left."""
+        nodes = [node for node in self._topology.nodes if not node.hold and node.name not in self.failures]
+        answers = await self._query(nodes)
+        problems = [f"{node.name} is held" for node in self._topology.held]
+        return problems + [problem for node in nodes if (problem := self._describe(node, answers[node.name]))]
 
-    async def describe_open_records(self, unchecked: Collection[str]) -> list[str]:
-        """Describe the work that is still unfinished, with its way out, or else what stays unknown."""
-        records = await self._read_records()
-        if not isinstance(records, Unknown):
-            return [str(record) for record in records.due_in(self._topology)]
-        problem = "no node was checked for a cordon or other unfinished work, because Kubernetes is unreachable"
-        if unchecked:
-            problem += f", and {join_names(sorted(unchecked))} may still have changes of the update that did not finish"
-        return [f"{problem}; run `up` again when Kubernetes is reachable"]
+    async def _is_repair(self, leaving: Collection[str]) -> bool:
+        """It is a repair if only dead nodes retire, which takes nothing down, or if etcd has an alarm.
 
-    async def _repeat_gates(self, answers: _Answers, known: NodesInState, records: OpenRecords | Unknown) -> list[str]:
-        """Wait for the nodes that respond. During a repair, only return what fails.
-
-        It is a repair if only dead nodes retire, which takes nothing down, or if etcd has an alarm.
+        No kubelet can renew its Lease during an alarm, and this run may be a part of its repair.
         """
-        records = OpenRecords.of((), ()) if isinstance(records, Unknown) else records
-        if not (known.changed or records.names_with(Work.HEALTH_GATE, Work.SOAK)):
-            return []
-        queried = [node for node in self._nodes if node.name in answers]
-        responding = [node for node in queried if not isinstance(answers[node.name], TalosError)]
-        retiring = [node for node in self._topology.retiring if node.name in known.leaving]
-        are_dead = retiring and _silent(retiring, await self._query(retiring)) == retiring
-        if are_dead or await self._gates.has_etcd_alarm():
-            return await self._gates.check_briefly(responding, known.changed, records)
-        await self._gates.require(responding, known.changed, records)
-        return []
+        answers = await self._query([node for node in self._topology.retiring if node.name in leaving])
+        if answers and all(isinstance(answer, TalosError) for answer in answers.values()):
+            return True
+        async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
+            control_planes = [NodeRef.of(node) for node in self._topology.members]
+            return bool(await etcd_alarms.active_alarms(client_pool, control_planes))
 
-    async def _read_records(self) -> OpenRecords | Unknown:
-        return await read_open_records(self._topology.nodes, self._topology.members, self._credentials)
+    async def _read_records(self, wait_options: WaitOptions) -> OpenRecords | Unknown:
+        return await read_open_records(self._topology.nodes, self._topology.members, self._credentials, wait_options)
 
-    async def _query(self, nodes: Sequence[Node]) -> _Answers:
+    async def _query(self, nodes: Sequence[Node]) -> dict[str, Mapping[str, str] | TalosError]:
         """Return each node's configs by ID."""
 
         async def query(node: Node) -> Mapping[str, str] | TalosError:
@@ -139,35 +114,6 @@ class OutcomeCheck:
         async with NODE_PROBE.client_pool(self._credentials) as client_pool:
             answers = await asyncio.gather(*map(query, nodes))
         return {node.name: answer for node, answer in zip(nodes, answers, strict=True)}
-
-    async def _wait_for_return(self, nodes: Sequence[Node]) -> None:
-        try:
-            await wait([(node, [BOOTED]) for node in nodes], self._credentials, wait_options=self._wait_options)
-        except NotReady as error:
-            raise OperationError(
-                f"{error}\n{nodes[0].name} has not returned from a step that an earlier run began. If its VM is off,"
-                f" `talos-stacks up` starts it; otherwise {describe_choices(nodes[0].name)}"
-            ) from None
-
-    async def _find_taken_down(
-        self, silent: Sequence[Node], unchecked: Collection[str], joined: Collection[str]
-    ) -> list[Node]:
-        if not silent:
-            return []
-        records = await self._read_records()
-        if isinstance(records, Unknown):  # Then only the state can tell.
-            names = set(unchecked)
-        else:
-            names = {name for name, node in records.nodes.items() if has_unfinished_step(node)}
-        return [node for node in silent if node.name in names or node.name in joined]
-
-    def _require_uncordoned(self, records: OpenRecords) -> None:
-        errors = []
-        for node in self._nodes:
-            if node.name in records.names_with(Work.DRAIN) and records.nodes[node.name].unschedulable:
-                errors.append(f"{label(node)}: is still cordoned since an earlier run; {describe_choices(node.name)}")
-        if errors:
-            raise OperationError("\n".join(errors))
 
     def _describe(self, node: Node, answer: Mapping[str, str] | TalosError) -> str:
         if isinstance(answer, TalosError):
@@ -182,7 +128,3 @@ class OutcomeCheck:
         if running == staged:
             return ""
         return f"{node.name} has a staged config, and waits for `talos-stacks reboot {node.name}`"
-
-
-def _silent(nodes: Sequence[Node], answers: _Answers) -> list[Node]:
-    return [node for node in nodes if isinstance(answers[node.name], TalosError)]

@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock, Mock, patch
 
 import pulumi
 from talos_stacks.components.rollout.prepull import InstallerPullError
+from talos_stacks.components.update import unfinished_update
 from talos_stacks.components.update.machines import finish_update
 from talos_stacks.components.update.unfinished_update import StoredUpdate
 
@@ -22,8 +23,11 @@ STEP_ERRORS = (
 """Pulumi shows the message of a hook's exception. These have one that is meant for the user."""
 
 
-async def run_program(rollout, topology, state, credentials, take_steps):
-    """Run the real beginning and end of an update around ``take_steps()``, even if that has nothing to do."""
+async def run_program(rollout, topology, state, credentials, take_steps, delete=None):
+    """Run the real beginning and end of an update around ``take_steps()``, even if that has nothing to do.
+
+    ``delete()`` plays Pulumi's deletions, which follow a program that has succeeded.
+    """
 
     async def fetch_kubeconfig():
         await take_steps()
@@ -41,4 +45,10 @@ async def run_program(rollout, topology, state, credentials, take_steps):
     # An Output would copy an error into tasks that only Pulumi's runtime retrieves.
     with patch.object(pulumi.Output, "from_input", lambda coroutine: coroutine):
         end = finish_update(change, shared, rollout, bring_up)
-    await end
+    last_actions = []
+    with patch.object(unfinished_update, "after_last_step", last_actions.append):
+        await end
+    if delete:
+        await delete()
+    for action in last_actions:
+        await action()

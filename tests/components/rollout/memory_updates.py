@@ -213,8 +213,10 @@ class _Update:
             registry.applies[name] = self._register(partial(self._apply, node), order.apply_dependencies(node, release))
         registry.kubernetes = self._register(self._upgrade_kubernetes, order.kubernetes_dependencies())
         take_steps = partial(asyncio.gather, *self._tasks)
-        await run_program(rollout, self._topology, state, self._memory.credentials, take_steps)
-        for name in sorted(state.memberships - self._configs.keys()):
+        await run_program(rollout, self._topology, state, self._memory.credentials, take_steps, self._delete)
+
+    async def _delete(self):
+        for name in sorted(self._change.state.memberships - self._configs.keys()):
             await self._step(tokens.MEMBERSHIP, name, partial(self._remove, name), operation="delete")
 
     def _register(self, step, dependencies):

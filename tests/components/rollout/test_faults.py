@@ -221,17 +221,19 @@ async def test_growth_drains_and_reboots_once_and_fills_the_disk(cluster):
 async def test_last_check_names_a_dead_node_and_fails_only_for_one_that_an_update_took_down(cluster):
     topology, _ = cluster.render()
     check = OutcomeCheck(topology, cluster.lab.credentials(), WaitOptions(timeout=SHORT_TIMEOUT))
-    assert await check.run((), AsyncMock()) == []
+    assert await check.describe_unverified() == []
 
     await cluster.lab.named("w2").power_off()
-    (problem,) = await check.run((), AsyncMock())
+    await check.repeat_gates()
+    await check.require_nothing_open()
+    (problem,) = await check.describe_unverified()
     assert problem.startswith("w2 (") and "is unreachable" in problem
 
     await cluster.reset()
     cluster.lab.faults.set("w1", "never-back")
     await cancel_when(PATHS["reboot"](cluster, "w1"), lambda: "reboot" in cluster.changes_of("w1"), "the reboot")
-    with pytest.raises(OperationError, match="w1 has not returned from a step that an earlier run began"):
-        await check.run((), AsyncMock())
+    with pytest.raises(OperationError, match=r"(?m)^w1: .*`talos-stacks "):
+        await check.repeat_gates()
     cluster.lab.faults.clear("w1")
     await cluster.lab.named("w1").power_off()  # The next test powers it on.
 

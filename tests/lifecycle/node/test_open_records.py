@@ -1,7 +1,9 @@
 """One list of the Nodes shows all unfinished work, and every report names it with its way out."""
 
+import re
 import time
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -10,12 +12,14 @@ from talos_stacks.cli.commands.preview import all_stacks, json_format, markdown,
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
-from talos_stacks.cli.commands.status.evaluate import Status
+from talos_stacks.cli.commands.status.display import _etcd_summary
+from talos_stacks.cli.commands.status.evaluate import Status, rollout_blockers
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.members import EtcdCluster
+from talos_stacks.health.members import EtcdCluster, NodeView
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.unmet import Unknown
+from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import (
     ANNOTATION,
     CORDON,
@@ -26,7 +30,7 @@ from talos_stacks.lifecycle.node.annotations import (
     Phase,
     command_annotation,
 )
-from talos_stacks.lifecycle.node.open_records import Work, read_deployed_records, read_open_records
+from talos_stacks.lifecycle.node.open_records import Work, combine_per_node, read_deployed_records, read_open_records
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_state.begun_update import BegunUpdate, ChangedNodes, Targets
@@ -129,8 +133,62 @@ def test_status_names_the_record(memory, is_held, is_updating, monkeypatch):
     reports = {node.name: NodeReport("no connection") for node in topology.nodes}
     observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {}, open_records=(record,))
     status = Status.of("lab", DesiredState(topology, DeployedState(), {}), observed, lambda: is_updating)
-    assert (str(record) in status.findings, str(record) in status.notes) == (not (is_held or is_updating), is_held)
+    line = "w1: the shop is missing; it is unknown: no connection; revert the change"
+    assert (line in status.findings, str(record) in status.notes) == (not (is_held or is_updating), is_held)
     assert status.unfinished == (record.to_json(),)
+
+
+async def test_status_has_one_line_and_one_command_for_a_node_with_every_record(memory, monkeypatch):
+    monkeypatch.setattr(DesiredState, "certificate_expiries", lambda _: {})
+    monkeypatch.setattr(DesiredState, "pending_changes", lambda *_: ())
+    await leave_every_record(memory)
+    topology, records = topology_of(memory), tuple(await due(memory, soak=60))
+    reports = {node.name: NodeReport("no connection") for node in topology.nodes}
+    observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {}, open_records=records)
+    desired = DesiredState(topology, DeployedState(), {})
+    status = Status.of("lab", desired, observed)
+    (line,) = (finding for finding in status.findings if finding.startswith("w1"))
+    assert re.findall("`(.*?)`", line) == ["talos-stacks up"] and "rolls back" in line and "shop" in line
+    assert len(status.unfinished) == len(Work) and len({entry["hint"] for entry in status.unfinished}) == 1
+    assert any("shop" in blocker for blocker in rollout_blockers(desired, observed))
+
+
+@pytest.mark.parametrize("command", ["reboot", "etcd rejoin w1"])
+async def test_way_out_of_an_interrupted_command_is_that_command(memory, command):
+    marker = CommandMarker(command, "boot", time.time(), True, True)
+    memory.kubernetes.cordon("w1", CORDON)
+    memory.kubernetes.annotations("w1").update({UNVERIFIED: "true"}, **command_annotation(marker, []))
+    (record,) = combine_per_node(await due(memory))
+    assert record.way_out == f"run `talos-stacks {command.removesuffix(' w1')} w1`"
+
+
+@pytest.mark.parametrize("has_node", [True, False])
+async def test_new_node_is_not_told_to_revert(memory, has_node):
+    memory.kubernetes.annotations("w1")[UNVERIFIED] = "true"
+    if not has_node:
+        del memory.kubernetes.nodes["w1"]
+    (record,) = (await read(memory)).due_in(topology_of(memory), ChangedNodes({"w1", "w2"}, new={"w1", "w2"}))
+    assert record.node == "w1" and "`retire: true`" in record.way_out and "revert" not in record.way_out
+
+
+async def test_skipping_the_health_checks_excuses_only_the_workloads(memory, monkeypatch):
+    await leave_every_record(memory)
+    monkeypatch.setenv(SKIP, "1")
+    assert {record.kind for record in await due(memory, soak=60)} == set(Work) - {Work.WORKLOADS}
+
+
+@pytest.mark.parametrize(
+    ("up", "summary"), [(True, ""), (False, ", 1 down or unreachable"), (None, ", 1 down or unreachable")]
+)
+def test_status_counts_the_etcd_members_that_are_not_up(memory, up, summary, monkeypatch):
+    monkeypatch.setattr(DesiredState, "certificate_expiries", lambda _: {})
+    monkeypatch.setattr(DesiredState, "pending_changes", lambda *_: ())
+    topology, member = topology_of(memory), Mock(id=1, is_learner=False, addresses=frozenset(), peer_urls=())
+    etcd = EtcdCluster.of([NodeView("other", "192.0.2.9", up, (member,), member_id=1)])
+    reports = {node.name: NodeReport("no connection") for node in topology.nodes}
+    observed = ClusterObservation(reports, EtcdReport(etcd, {}, None), {})
+    status = Status.of("lab", DesiredState(topology, DeployedState(), {}), observed)
+    assert _etcd_summary(status.cluster) == f"etcd has 1 member, 1 voting{summary}"
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.health.probes import ONE_TRY
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
+from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machineconfig.checks.cilium import COMPARISONS
@@ -64,7 +65,7 @@ def _check_open_records(topology: Topology, deployed: DeployedState) -> Iterator
     if isinstance(records, Unknown):
         yield Diagnosis(_UNFINISHED, "notice", "not checked: the Kubernetes API is unreachable")
         return
-    for record in records:
+    for record in combine_per_node(records):
         yield Diagnosis(_UNFINISHED, "notice", f"{record.node}: {record.cause}", record.way_out)
 
 

@@ -4,7 +4,7 @@ import argparse
 
 from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
-from talos_stacks.cli.deployed.outages import CommandLock, loss_lines, warn_about_erased_disks
+from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.snapshots import back_up_before
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
@@ -58,6 +58,9 @@ def run(options: argparse.Namespace) -> int:
     with lock.held():
         back_up_before(step, context)
         run_async(lambda: rejoin(task, context.credentials, print_progress))
+        open_work = find_open_work(context)
     warn_about_erased_disks(context, [node.name], {node.name: kept})
     print_result(f"{node.name} is a voting etcd member again")
+    if open_work:
+        raise open_work
     return 0

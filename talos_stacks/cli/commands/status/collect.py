@@ -28,7 +28,7 @@ from talos_stacks.machinery import ConfigError, Configuration, parse_configurati
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import ChangedNodes
+from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
@@ -82,7 +82,7 @@ async def observe_cluster(
     credentials: Credentials,
     secrets: Mapping[str, str],
     resources: StateIndex | None = None,
-    changed: ChangedNodes = ChangedNodes(),
+    changed: ChangedNodes = NONE_CHANGED,
 ) -> ClusterObservation:
     """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError.
 

@@ -134,7 +134,8 @@ def _etcd_summary(cluster: Mapping[str, Any]) -> str:
         return "etcd has lost quorum"
     if not cluster["members"]:
         return "the etcd members are unknown"
-    return f"etcd has {plural(cluster['members'], 'member')}, {cluster['voters']} voting"
+    down = f", {cluster['membersDown']} down or unreachable" if cluster["membersDown"] else ""
+    return f"etcd has {plural(cluster['members'], 'member')}, {cluster['voters']} voting{down}"
 
 
 def _format_cell(name: str, row: Mapping[str, Any]) -> str:

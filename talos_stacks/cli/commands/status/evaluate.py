@@ -1,7 +1,7 @@
 """Turn a cluster's observed state into table rows, findings and pending changes."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -15,7 +15,7 @@ from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_addons import NOT_USABLE
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
-from talos_stacks.lifecycle.node.open_records import Work
+from talos_stacks.lifecycle.node.open_records import Work, combine_per_node
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.topology import Node, Topology
 
@@ -39,7 +39,7 @@ class Status:
     todo: tuple[str, ...]
     notes: tuple[str, ...] = ()
     unfinished: tuple[Mapping[str, Any], ...] = ()
-    """The work on nodes that was not seen to finish. Each entry is also a finding, or a note if its node is held."""
+    """The work that was not seen to finish. The entries of a node are also one finding, or a note."""
 
     @classmethod
     def of(
@@ -61,22 +61,24 @@ class Status:
             "kubernetes": _distinct_versions(row["kubelet"] for row in nodes),
             "members": len(observed.etcd.etcd.members),
             "voters": len(observed.etcd.etcd.voters),
+            "membersDown": sum(1 for it in observed.etcd.etcd.members if it.view and it.view.in_file and not it.up),
             "quorum": observed.etcd.etcd.has_quorum,
             "endpoint": topology.endpoint.url,
             "endpointAnswers": None if observed.unchecked else observed.kubernetes is not None,
             "certificates": {name: _format_date(expiry) for name, expiry in expiries.items()},
         }
+        unfinished = {record.node for record in observed.open_records if not record.is_held}
         findings = (
             *_file_findings(desired),
             *_version_findings(desired, observed),
-            *_node_findings(topology, observed),
+            *_node_findings(topology, observed, unfinished),
             *observed.offline_hosts,
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
             *observed.stale_vms.findings,
-            *_row_findings(nodes, is_updating),
-            *_record_findings(observed, lambda: desired.state is not None and is_updating()),
+            *_row_findings([row for row in nodes if row["name"] not in unfinished], is_updating),
+            *_record_findings(topology, observed, lambda: desired.state is not None and is_updating()),
             *_removal_findings(observed, lambda: desired.state is not None and is_updating()),
-            *_cluster_findings(topology, observed),
+            *_cluster_findings(topology, observed, unfinished),
             *_expiry_findings(expiries),
         )
         notes = (_unchecked_note(topology, observed),) if observed.unchecked and observed.unchecked.denied else ()
@@ -89,7 +91,7 @@ class Status:
             (
                 *notes,
                 *_held_notes(desired, observed),
-                *(str(record) for record in observed.open_records if record.is_held),
+                *(str(record) for record in combine_per_node(observed.open_records) if record.is_held),
                 *_secure_boot_notes(observed),
                 *_renewal_notes(observed),
                 *observed.takeovers,
@@ -109,6 +111,7 @@ def rollout_blockers(desired: DesiredState, observed: ClusterObservation) -> Ite
     yield from _file_findings(desired)
     yield from _version_findings(desired, observed)
     yield from _node_findings(topology, observed)
+    yield from (str(record) for record in combine_per_node(observed.open_records) if not record.is_held)
     for node in topology.nodes:
         row = _node_row(node, observed, desired)
         if actions := ", ".join(desired.pending_changes(node, observed.machines[node.name])):
@@ -176,13 +179,23 @@ def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Ite
             yield f"{old.name}: still runs kubeadm; {plan}"
 
 
-def _record_findings(observed: ClusterObservation, is_updating: Callable[[], bool]) -> Iterator[str]:
-    records = [record for record in observed.open_records if not record.is_held]
+def _record_findings(
+    topology: Topology, observed: ClusterObservation, is_updating: Callable[[], bool]
+) -> Iterator[str]:
+    """Yield one line for each node with open records. It has the node's problems, but only the records' way out."""
+    records = [record for record in combine_per_node(observed.open_records) if not record.is_held]
     if records and is_updating():
-        names = join_names(sorted({record.node for record in records}), limit=5)
+        names = join_names([record.node for record in records], limit=5)
         yield f"{names}: work is unfinished while an update is running; check again when it has finished"
-    else:
-        yield from map(str, records)
+        return
+    nodes = {node.name: node for node in topology.nodes}
+    for record in records:
+        causes = [record.cause]
+        if node := nodes.get(record.node):
+            if state := _describe_bad_state(observed.machines[node.name]):
+                causes.append(f"it is {state}")
+            causes += [problem for problem, *_ in _node_problems(node, observed)]
+        yield str(replace(record, cause="; ".join(causes)))
 
 
 def _removal_findings(observed: ClusterObservation, is_updating: Callable[[], bool]) -> Iterator[str]:
@@ -247,32 +260,35 @@ def _version_findings(desired: DesiredState, observed: ClusterObservation) -> It
             yield obstacle
 
 
-def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
-    """Yield the problems that nodes report, and the nodes that do not respond."""
+def _node_findings(topology: Topology, observed: ClusterObservation, ignored: Collection[str] = ()) -> Iterator[str]:
     for node in topology.nodes:
-        report = observed.machines[node.name]
-        if report.unknown:
-            yield f"{node.name} is {'not configured' if report.maintenance else 'unknown'}: {report.unknown}"
-        elif problem := _readiness_problem(report):
-            yield f"{node.name} is {problem}"
-        elif node.name in observed.cut_off:
-            yield (
-                f"{node.name}: its kubelet does not renew its Lease, so the node is cut off from the cluster; see"
-                f" `talosctl -n {node.address} logs kubelet`"
-            )
-        if report.status and report.schematic is None:
-            yield f"{node.name}: it did not report its schematic, so a pending installation is unknown; try again"
-        yield from (f"{node.name}: {pull.seen}; {pull.hint}" for pull in report.failed_pulls)
-        if report.installation and not report.failed_pulls:
-            yield f"{node.name}: {report.installation}"
-        if inspection := observed.inspections.get(node.name):
-            yield from (f"{node.name}: {fault}" for fault in inspection.all_faults if fault != SECURE_BOOT_OFF)
-            yield from (f"{node.name}: cannot check its {name}: {error}" for name, error in inspection.unknown.items())
-        if report.time is False:
-            yield f"{node.name}: its clock is not synchronized"
+        if node.name not in ignored:
+            if state := _describe_bad_state(observed.machines[node.name]):
+                yield f"{node.name} is {state}"
+            yield from (f"{node.name}: {'; '.join(problem)}" for problem in _node_problems(node, observed))
 
 
-def _readiness_problem(report: NodeReport) -> str:
+def _node_problems(node: Node, observed: ClusterObservation) -> Iterator[tuple[str, ...]]:
+    """Yield each problem that a node reports, followed by its hint if it has one."""
+    report = observed.machines[node.name]
+    if node.name in observed.cut_off and not _describe_bad_state(report):
+        problem = "its kubelet does not renew its Lease, so the node is cut off from the cluster"
+        yield problem, f"see `talosctl -n {node.address} logs kubelet`"
+    if report.status and report.schematic is None:
+        yield "it did not report its schematic, so a pending installation is unknown", "try again"
+    yield from ((pull.seen, pull.hint) for pull in report.failed_pulls)
+    if report.installation and not report.failed_pulls:
+        yield (report.installation,)
+    if inspection := observed.inspections.get(node.name):
+        yield from ((f"{it.subject}: {it.problem}", it.hint) for it in inspection.all_faults if it != SECURE_BOOT_OFF)
+        yield from ((f"cannot check its {name}: {error}",) for name, error in inspection.unknown.items())
+    if report.time is False:
+        yield ("its clock is not synchronized",)
+
+
+def _describe_bad_state(report: NodeReport) -> str:
+    if report.unknown:
+        return f"{'not configured' if report.maintenance else 'unknown'}: {report.unknown}"
     status = report.status
     if status is None:
         return "unknown: it did not report its stage"
@@ -282,7 +298,7 @@ def _readiness_problem(report: NodeReport) -> str:
     return f"{status.stage.name.lower()} and not ready" + (f" ({reasons})" if reasons else "")
 
 
-def _row_findings(nodes: tuple[Mapping[str, Any], ...], is_updating: Callable[[], bool]) -> Iterator[str]:
+def _row_findings(nodes: Collection[Mapping[str, Any]], is_updating: Callable[[], bool]) -> Iterator[str]:
     problems = dict(_CONFIG_PROBLEMS)
     if any(row["configState"] == DIFFERS for row in nodes) and is_updating():
         problems[DIFFERS] = "differs from the state while an update is running; check again when it has finished"
@@ -321,14 +337,14 @@ def _cluster_findings(topology: Topology, observed: ClusterObservation, ignored:
         yield f"etcd: {line}"
     for alarm in observed.etcd.alarms or ():
         yield f"etcd: a {alarm.kind} alarm is active; see `talos-stacks etcd status`"
-    yield from _kubernetes_findings(topology, observed)
+    yield from _kubernetes_findings(topology, observed, ignored)
 
 
 def _unchecked_note(topology: Topology, observed: ClusterObservation) -> str:
     return f"{topology.endpoint.url} was not checked, so Nodes are unknown: {observed.kubernetes_error}"
 
 
-def _kubernetes_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
+def _kubernetes_findings(topology: Topology, observed: ClusterObservation, ignored: Collection[str]) -> Iterator[str]:
     if observed.unchecked:
         if not observed.unchecked.denied:
             yield _unchecked_note(topology, observed)
@@ -337,7 +353,7 @@ def _kubernetes_findings(topology: Topology, observed: ClusterObservation) -> It
         url = topology.remote_access.kubernetes_url or topology.endpoint
         yield f"{url} is unreachable, so Nodes are unknown: {observed.kubernetes_error}"
         return
-    for node in topology.nodes:
+    for node in (node for node in topology.nodes if node.name not in ignored):
         if node.name not in observed.kubernetes:
             yield f"{node.name}: it has no Kubernetes Node"
         elif not observed.kubernetes[node.name].is_initialized:
