@@ -247,6 +247,12 @@ class DeployedState(DeployedCluster):
         return self.begun.find_changed({name: applied.text for name, applied in self.nodes.items()})
 
     @property
+    def unproven(self) -> ChangedNodes:
+        """`changed`, or all nodes until a first update has passed the gate before the kubeconfig."""
+        is_created = self.is_bootstrapped and not (self.is_migrated or self.has_imported_secrets)
+        return ChangedNodes(set(self.nodes), set(self.nodes)) if is_created and not self.kubeconfig else self.changed
+
+    @property
     def bundle(self) -> Bundle:
         """The newest machine secrets."""
         return self._secrets.bundle

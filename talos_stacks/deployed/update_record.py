@@ -32,10 +32,10 @@ class UpdateRecord:
         state = self._state
         open_nodes = state.ahead.nodes | state.ahead.unchecked | self._held | self._no_longer_leaving | self.leaving
         targets = dict(state.begun.only(open_nodes).targets)
-        for name in state.changed.names:  # until an update finishes, however often this one fails
-            if name in self._configs and name not in open_nodes:
-                is_still_new = name in state.changed.new and self._configs[name] == state.nodes[name].text
-                targets[name] = Targets() if is_still_new else Targets([state.nodes[name].text])
+        changed = state.changed
+        for name in (changed.names & self._configs.keys()) - open_nodes:  # until an update has finished
+            is_still_new = name in changed.new and self._configs[name] == state.nodes[name].text
+            targets[name] = Targets() if is_still_new else Targets([state.nodes[name].text])
         for name, config in self._configs.items():
             if name not in state.nodes or name in rejoining:
                 targets.setdefault(name, Targets())

@@ -124,15 +124,15 @@ def warn_about_erased_disks(
 def find_open_work(context: ClusterContext, *, besides: str = "") -> CliError | None:
     """Return the error with which a command must end once it has printed its result. Call this under the lock.
 
-    ``besides`` is a node that the command has taken out of the cluster.
+    ``besides`` is a node that the command has reset. Its entries are left to the update that configures it again.
     """
-    changed = context.state.changed if context.state else NONE_CHANGED
+    changed = context.state.unproven if context.state else NONE_CHANGED
     check = OutcomeCheck(
         context.topology, context.credentials, context.wait_options, replace(changed, names=changed.names - {besides})
     )
     try:
         run_async(lambda: check.repeat_gates(is_partial=True))
-        run_async(check.require_nothing_open)
+        run_async(lambda: check.require_nothing_open(besides))
     except CliError as error:
         return error
     return None

@@ -60,8 +60,8 @@ class OutcomeCheck:
         if self.failures and not is_brief:
             await self.require_nothing_open()
 
-    async def require_nothing_open(self) -> None:
-        """Raise OperationError if the list has an entry of a node that is not held, or if it cannot be read."""
+    async def require_nothing_open(self, besides: str = "") -> None:
+        """Raise OperationError if the list cannot be read, or has an entry of a node not held and not ``besides``."""
         timeout = min(self._wait_options.timeout, _LAST_LOOK_SECONDS)
         records = await self._read_records(replace(self._wait_options, timeout=timeout))
         problems = []
@@ -73,7 +73,8 @@ class OutcomeCheck:
             records = OpenRecords.of((), ())
         # The changed nodes that have passed are no entries.
         changed = replace(self._changed, names=frozenset())
-        due = [record for record in records.due_in(self._topology, changed, self.failures) if not record.is_held]
+        entries = records.due_in(self._topology, changed, self.failures)
+        due = [record for record in entries if not record.is_held and record.node != besides]
         if due:
             problems += [*map(str, combine_per_node(due)), _OTHER_WAYS]
         if problems:

@@ -304,6 +304,14 @@ async def test_new_node_without_a_node_fails_every_update_until_it_is_healthy(st
     assert stack.state.begun == BegunUpdate()
 
 
+async def test_partial_update_fails_for_a_node_that_has_failed_the_first_update(stack, monkeypatch):
+    crash_kubelet(stack.deploy())
+    stack.state = replace(stack.state, kubeconfig=None)
+    monkeypatch.setenv("PULUMI_OPTION_TARGET", "**dns")
+    with pytest.raises(pulumi.RunError, match="w1: it has not passed"):
+        await repeat(stack)
+
+
 async def test_running_kubelet_without_a_node_has_not_passed(stack):
     memory = stack.deploy()
     targets = {"w1": Targets([stack.state.nodes["w1"].text])}

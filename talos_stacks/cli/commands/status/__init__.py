@@ -46,8 +46,8 @@ has the reason.
 A note says when the Talos that the nodes run is out of community support. It does not affect the exit
 code. In JSON, `talosSupport` is active, ended or probably-ended (docs/reference/versions.md).
 
-A finding names each change that was not seen to finish on a node, with its way out: an upgrade, a drain, a health
-gate, a workload that has not come back, a soak or a command. JSON also has these under `unfinished`.
+A node with unfinished work has one finding, which ends with the next command (docs/reference/recovery.md).
+JSON also has that work under `unfinished`.
 
 A note also names each manifest that Argo CD, Flux or Helm has taken over.
 

@@ -84,7 +84,7 @@ def clear_screen(options: argparse.Namespace) -> None:
 async def _poll_and_print(
     options: argparse.Namespace, desired: DesiredState, stack: StackFile, credentials: Credentials
 ) -> int:
-    changed = (desired.state or DeployedState()).changed
+    changed = (desired.state or DeployedState()).unproven
     while True:
         observed = await observe_cluster(desired.topology, credentials, desired.secrets, desired.resources, changed)
         status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))

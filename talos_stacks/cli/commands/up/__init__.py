@@ -68,7 +68,7 @@ _EPILOG = """examples:
 
 exit codes:
   0    the update succeeded; it names the nodes that it could not verify
-  1    the update failed, or was not confirmed
+  1    the update failed, was not confirmed, or ended with unfinished work on a node
   3    the update stopped at its time limit, and work is left
   130  the update was interrupted"""
 
