@@ -98,7 +98,7 @@ class RepeatedGates:
 
     async def _wait_for_node(self, machine: Addressable, client_pool: ClientPool) -> None:
         async def probe(api: Client) -> Unmet | None:
-            if OpenRecords.of([machine], await nodes.nodes(api)).find_absent([machine.name]):
+            if OpenRecords.of([machine], list(await nodes.nodes(api))).find_absent([machine.name]):
                 hint = f"see `talosctl -n {machine.address} logs kubelet`"
                 return Unmet("Kubernetes does not hear from its kubelet", hint, "its Node")
             return None
