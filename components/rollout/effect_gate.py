@@ -69,7 +69,7 @@ class EffectGate(EffectCheck):
 
     async def report(self) -> None:
         """Warn about the faults that remain on any node. Call this once every node has finished."""
-        others = await self._inspect_all(node for node in self._topology.nodes if node.name not in self._after)
+        others = await self.inspect_all(node for node in self._topology.nodes if node.name not in self._after)
         for name, inspection in (self._after | others).items():
             for fault in inspection.all_faults:
                 pulumi.log.warn(f"{name}: {fault}")

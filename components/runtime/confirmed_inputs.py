@@ -31,6 +31,7 @@ def bind_input(name: str, value: object) -> None:
         return
     digest = hashlib.sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()
     line = f"{name}={digest}"
+    current_program().inputs.add(line)
     send(ProgramReport(inputs=[line]))
     previewed = [other for other in confirmed if other.startswith(f"{name}=")]
     if previewed and line not in previewed:  # a preview does not run the code that waits for an unknown output

@@ -36,6 +36,8 @@ class ProgramRegistry:
     """The transforms that Pulumi has called for each type of component, in their order."""
     option_violations: dict[tuple[str, str, tuple[tuple[str, str], ...]], set[str]] = field(default_factory=dict)
     """The names of the resources whose guards a transform would switch off, by type, transform and changes."""
+    inputs: set[str] = field(default_factory=set)
+    """A name and a digest for each input that the program has read, if a command runs it."""
     instructions: Instructions = field(default_factory=Instructions.from_environment)
 
 

@@ -81,6 +81,8 @@ class PulumiPreview:
     """The additional variables with which Pulumi has run."""
     has_saved_state: bool = False
     """Whether a refresh has saved the state for this preview."""
+    changes_protection: bool = False
+    """Whether the update protects a resource, or ends that. Pulumi has no step for it."""
 
     @property
     def inputs(self) -> str:
@@ -131,7 +133,13 @@ def run_preview(stack: PulumiStack, options: Sequence[str], environment: Mapping
         unreachable=tuple({entry["urn"] for entry in failed if urn_type(entry.get("urn") or "::") in tokens.MACHINES}),
         options=options,
         environment=environment,
+        changes_protection=any(map(_changes_protection, steps)),
     )
+
+
+def _changes_protection(step: Mapping[str, Any]) -> bool:
+    old, new = (bool((step.get(side) or {}).get("protect")) for side in ("oldState", "newState"))
+    return step["op"] == "same" and old != new
 
 
 def _is_plain_failure(message: str) -> bool:

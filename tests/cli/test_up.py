@@ -10,15 +10,16 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.commands.preview.summary import Preview
+from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.deployed.pulumi import prepare_update
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.internal_variables import CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
+from talos_stacks.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
-from talos_stacks.program_report.model import OpenRecord
+from talos_stacks.program_report.model import FoundTalos, FoundWork, OpenRecord
 from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
@@ -363,6 +364,46 @@ def test_update_without_steps_is_not_called_up_to_date_while_a_node_is_not_verif
     )
     code, out, _ = run("up", "--yes")
     assert code == 0 and out.endswith("lab has nothing to apply, but lab-worker-01 is held.\n")
+
+
+PROTECTED = {"op": "same", "urn": JOIN["urn"], "oldState": {}, "newState": {"protect": True}}
+
+
+@pytest.mark.parametrize(
+    ("reason", "count"),
+    [
+        ({}, 0),
+        ({"report": {"is_settled": False}}, 1),
+        ({"report": {"unplannable": ["renews a client certificate"]}}, 1),
+        ({"report": {"unverified": ["lab-worker-01 has drift"]}}, 1),
+        ({"report": {"caveats": ["lab-worker-01 could not be checked"]}}, 1),
+        ({"steps": [JOIN]}, 1),
+        ({"steps": [PROTECTED]}, 1),
+        ({"options": ["--message", "text"]}, 1),
+        ({"is_finished": False}, 1),
+    ],
+)
+def test_pulumi_runs_again_unless_the_preview_has_settled_everything(
+    reason, count, run, updates, fake_pulumi, monkeypatch
+):
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": reason.get("steps", [])}))
+    fake_report(fake_pulumi, **{"is_settled": True, **reason.get("report", {})})
+    monkeypatch.setattr(History, "read", lambda _: History(reason.get("is_finished", True)))
+    code, out, _ = run("up", "--yes", *reason.get("options", ()))
+    assert (code, len(updates.options)) == (0, count) and (count or out.endswith("lab is up to date.\n"))
+
+
+def test_update_undoes_only_the_drift_that_its_preview_has_found(run, updates, fake_pulumi):
+    assert run("up", "--yes")[0] == run("up", "--yes", "--skip-preview")[0] == 0
+    fake_report(fake_pulumi, found=FoundWork(talos={"lab-worker-01": FoundTalos("v1.14.0", "")}))
+    assert run("up", "--yes")[0] == 0
+    assert [variables.get(CONFIRMED_DRIFT) for variables in updates.environments] == ["", None, "lab-worker-01"]
+
+
+def test_node_that_was_not_checked_for_drift_is_not_called_up_to_date(run, updates, fake_pulumi):
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": []}))
+    updates.results.append(UpdateResult(0, report=ProgramReport(caveats=["w1 could not be checked"])))
+    assert run("up", "--yes")[1].endswith("lab has nothing to apply, but w1 could not be checked.\n")
 
 
 def test_plan_that_only_names_an_unreachable_node_ends_with_a_verdict(run, updates, fake_pulumi, monkeypatch):

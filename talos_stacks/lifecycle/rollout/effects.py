@@ -102,12 +102,13 @@ class EffectCheck:
 
     async def _inspect_with_retry(self, nodes: Sequence[Node], config: str = "") -> dict[str, Inspection]:
         """Repeat each incomplete inspection once, so that one lost call does not decide a gate."""
-        inspections = await self._inspect_all(nodes, config)
+        inspections = await self.inspect_all(nodes, config)
         if incomplete := [node for node in nodes if inspections[node.name].unknown]:
-            inspections |= await self._inspect_all(incomplete, config)
+            inspections |= await self.inspect_all(incomplete, config)
         return inspections
 
-    async def _inspect_all(self, nodes: Iterable[Node], config: str = "") -> dict[str, Inspection]:
+    async def inspect_all(self, nodes: Iterable[Node], config: str = "") -> dict[str, Inspection]:
+        """Inspect each node once, and change nothing."""
         async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
             inspections = {node.name: self._inspect(client_pool, node, config) for node in nodes}
             return dict(zip(inspections, await asyncio.gather(*inspections.values()), strict=True))

@@ -107,6 +107,14 @@ class PlannedUpdate:
         return bool(self.preview.steps or self.erasures or self.preview.outage.stopping)
 
     @property
+    def is_settled(self) -> bool:
+        """Whether the preview has observed all that the update would, and has found nothing to do or to store."""
+        if self.preview is None or self.has_steps or self.flags or self.preview.changes_protection:
+            return False
+        report = self.preview.report
+        return report.is_settled and not (report.unplannable or report.unverified or report.caveats)
+
+    @property
     def erasure_descriptions(self) -> list[str]:
         """What the user is shown of ``erasures``."""
         return descriptions_of(self.erasures, self.changes.unreachable_removals if self.changes else ())

@@ -16,6 +16,7 @@ from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, 
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.commands.up.time_limit import exit_code
 from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.deployed.node_ports import can_reach_nodes
 from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
 from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulumi_stack
@@ -66,9 +67,18 @@ def apply_update(plan: PlannedUpdate, on_unverified: Callable[[], object] = lamb
     ``on_unverified`` is called if the update names a node that it could not verify.
     """
     request, stack = plan.request, plan.request.stack
+    # A failure in the history holds back the stacks that come after this one, until an update has succeeded.
+    if plan.is_settled and History.read(stack).is_finished:
+        print_result(summary.up_to_date(stack.name))
+        return 0
     if not (plan.has_steps or request.yes or sys.stdin.isatty()):
         _end_without_update(plan)
         return 0
+    return _run_update(plan, on_unverified)
+
+
+def _run_update(plan: PlannedUpdate, on_unverified: Callable[[], object]) -> int:
+    request, stack = plan.request, plan.request.stack
     options = ["--stack", qualify(stack.name), *plan.flags]
     launch = prepare_update(stack, options, plan.update_environment)
     if plan.preview:

@@ -73,6 +73,11 @@ def without_changes(stack: str, result: UpdateResult) -> str:
     """Return the conclusion of a successful update that had no steps."""
     if problems := result.report.unverified or result.report.caveats:
         return printable(f"{stack} has nothing to apply, but {'; '.join(problems)}.")
+    return up_to_date(stack)
+
+
+def up_to_date(stack: str) -> str:
+    """Return the conclusion for a stack with nothing to do."""
     return f"{stack} is up to date."
 
 

@@ -1,0 +1,78 @@
+"""Tell `talos-stacks up` that an update without steps would find nothing and store nothing, so that it need not run."""
+
+import hashlib
+import hmac
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pulumi
+
+from talos_stacks.deployed.admin_credentials import admin_candidates
+from talos_stacks.machinery import Bundle
+from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.project.program import is_standard_program
+from talos_stacks.project.release import installed_release
+from talos_stacks.pulumi_cli.invocation import is_partial_update
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.begun_update import FINISHED
+from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.pulumi_state.vm_uuids import recorded_uuid
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+
+from ..runtime.registry import current_program
+from .checks import CheckedChange
+
+_INPUTS = "inputs"
+"""The key in ``FINISHED`` with the digest of all that the last whole update has read."""
+
+
+def with_inputs(change: CheckedChange, bundle: pulumi.Output[Bundle], finished: pulumi.Input[Any]) -> pulumi.Input[Any]:
+    """Return ``FINISHED`` with the digest of the inputs. The preview of an `up` compares that digest instead.
+
+    Pulumi has no step for a changed output or resource option. Equal inputs prove that the state has the current ones.
+    """
+    program = current_program()
+    if not program.inputs or is_partial_update(pulumi.get_stack()):
+        return finished
+
+    async def store() -> Mapping[str, Any]:
+        value = await pulumi.Output.from_input(finished).future()
+        return {**(value or {}), _INPUTS: await _digest(bundle)}
+
+    async def compare() -> Any:
+        stored = StateIndex(change.previous.resources).outputs(tokens.CLUSTER).get(FINISHED) or {}
+        if stored.get(_INPUTS) == await _digest(bundle) and await _is_settled(change):
+            send(ProgramReport(is_settled=True))
+        return finished
+
+    if not pulumi.runtime.is_dry_run():
+        return pulumi.Output.from_input(store())
+    # The user's own program may export what no input shows, or wait for the cluster's health.
+    if program.instructions.precedes_update and is_standard_program(Path(sys.argv[0])):
+        return pulumi.Output.from_input(compare())
+    return finished
+
+
+async def _digest(bundle: pulumi.Output[Bundle]) -> str:
+    """The inputs include secrets, and this output is not encrypted. Without a key, it would confirm a guess."""
+    secrets = await bundle.future()
+    if secrets is None:
+        return ""
+    text = "\n".join([installed_release(), *sorted(current_program().inputs)])
+    return hmac.new(secrets.os.key.encode(), text.encode(), hashlib.sha256).hexdigest()
+
+
+async def _is_settled(change: CheckedChange) -> bool:
+    from talos_stacks.deployed.settled import is_settled  # slow to import
+
+    topology, previous = change.plan.topology, change.previous
+    state = StateIndex(previous.resources)
+    # An update asks the platform for the identities that the state lacks, and powers off retired servers again.
+    vms = state.recorded(tokens.PROXMOX_VM).values()
+    if not all(recorded_uuid(vm, state) for vm in vms) or any(map(bmc_of, topology.retiring)):
+        return False
+    if previous.outage != HostOutage() or not previous.deployed.kubeconfig:
+        return False
+    return await is_settled(previous.deployed, topology, admin_candidates(previous.deployed)[0])
