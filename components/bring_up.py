@@ -44,9 +44,10 @@ from .resources.secrets import ManifestSecrets, secret_origins
 from .resources.talos_access import TalosAccess
 from .rollout.dependencies import Dependencies, NodeOrder
 from .rollout.etcd_backup import kubernetes_snapshot_gate
-from .rollout.first_manifests import wait_for_first_manifests
+from .rollout.first_manifests import require_first_workloads, wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
+from .runtime.sdk_patches import after_last_step
 from .state.previous import StateReader
 
 _merge_hooks = pulumi.ResourceHookBinding.merge
@@ -344,7 +345,6 @@ class BringUp(pulumi.ComponentResource):
             options,
             secrets=args.secrets,
             begun=begun,
-            is_resumed=deployed.begun.is_unfinished,
         )
 
     def _is_new_cluster(self, bootstrap_id: pulumi.Output[str]) -> pulumi.Input[bool]:
@@ -441,7 +441,8 @@ class BringUp(pulumi.ComponentResource):
 
     async def _wait_until_usable(self, credentials: Credentials, wait_options: WaitOptions) -> None:
         """A cluster that is imported or migrated already runs, so what fails there does not block."""
-        from talos_stacks.lifecycle.rollout import usable_cluster  # slow to import
+        from talos_stacks.lifecycle.manifests.last_check import record_new_cluster  # these are slow to import
+        from talos_stacks.lifecycle.rollout import usable_cluster
 
         args = self._args
         if self._migration:
@@ -456,6 +457,12 @@ class BringUp(pulumi.ComponentResource):
         if is_first:
             unlisted = [item for objects in args.plan.bootstrap_objects.values() for item in objects]
             await usable_cluster.wait_until_usable(self._changing, credentials, wait_options, unlisted)
+            # A snapshot brings its own record. An update that began with a cluster ends with the same check anyway.
+            has_entries = not args.recovery and await record_new_cluster(
+                self._changing, credentials, wait_options, unlisted
+            )
+            if has_entries and not self._deployed.is_bootstrapped:
+                after_last_step(partial(require_first_workloads, args.topology, credentials, wait_options))
 
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._args.topology

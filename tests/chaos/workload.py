@@ -16,7 +16,8 @@ async def change_daemon_set(kubeconfig: str) -> str:
         for version in ("old", str(time.time())):
             spec = {"template": {"metadata": {"labels": {"version": version}}}}
             await client.apply(_DAEMON_SET, {"metadata": {"name": "agent"}, "spec": spec}, "chaos")
-        return await rollouts.read_pending_reason(client, _DAEMON_SET, down=1, require_available=True)
+        pending = await rollouts.read_pending(client, await client.get(_DAEMON_SET), list(await nodes.nodes(client)))
+        return pending.reason if pending and not pending.is_excused else ""
 
 
 async def wait_for_daemon_set(client: Client, within: float) -> None:
@@ -24,8 +25,8 @@ async def wait_for_daemon_set(client: Client, within: float) -> None:
 
     async def is_rolled_out() -> bool:
         # The mini API server has no pods for a DaemonSet, so the status alone decides.
-        down = await rollouts.count_unavailable_nodes(client) or 0
-        return not rollouts.pending_reason(await client.get(_DAEMON_SET), down=down, require_available=True)
+        down = sum(not node.ready or node.unschedulable for node in await nodes.nodes(client))
+        return not rollouts.pending_reason(await client.get(_DAEMON_SET), down=down)
 
     with unless_not_found():
         await until(is_rolled_out, "the DaemonSet to roll out", within)

@@ -9,10 +9,8 @@ from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.internal_variables import REHEARSAL_BASE
-from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import BegunUpdate
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
 from tests.components.mocked import KUBECONFIG, Mocks, plain, run_program
@@ -70,12 +68,6 @@ def test_config_that_must_stop_at_the_quorum_check_stops_the_preview(topology, s
     topology["network"]["nameservers"] = ["192.0.2.53"]
     with pytest.raises(pulumi.RunError, match=r"must reboot for the new machine config.* without second, then add"):
         preview(topology)
-
-
-@pytest.mark.parametrize("is_unfinished", [False, True])
-def test_sync_of_the_manifests_learns_of_an_unfinished_update(is_unfinished, topology, state, monkeypatch):
-    monkeypatch.setattr(BegunUpdate, "of", lambda _: BegunUpdate(is_unfinished=is_unfinished))
-    assert Manifests.of(plain(preview(topology).registered["Manifests", "manifests"])).is_resumed is is_unfinished
 
 
 def test_running_cluster_gets_no_bootstrap_only_manifest(topology, state):

@@ -21,14 +21,14 @@ def owner(live: Object) -> str:
 
 async def read(client: Client, name: str = NAME) -> set[Reference]:
     """Return the inventory's entries; an empty set if it does not exist yet."""
-    return set(map(_reference, await read_data(client, name)))
+    return set(map(reference_of, await read_data(client, name)))
 
 
 async def write(
     client: Client, name: str = NAME, *, add: Iterable[Reference] = (), remove: Iterable[Reference] = ()
 ) -> None:
     """Add and remove entries without touching the others, because the control planes also write to the inventory."""
-    data = {_key(reference): "" for reference in add} | dict.fromkeys(map(_key, remove))
+    data = {key_of(reference): "" for reference in add} | dict.fromkeys(map(key_of, remove))
     if data:
         await merge_data(client, name, data)
 
@@ -39,13 +39,14 @@ async def move(client: Client, references: Set[Reference], *, source: str, targe
     await write(client, source, remove=references & await read(client, source))
 
 
-def _key(reference: Reference) -> str:
-    # ConfigMap keys cannot contain a colon, and only RBAC names can.
+def key_of(reference: Reference) -> str:
+    """Return an object's key in a ConfigMap. Such a key cannot contain a colon, and only RBAC names can."""
     name = reference.name.replace(":", "__") if reference.group == _RBAC else reference.name
     return "_".join((reference.namespace, name, reference.group, reference.kind))
 
 
-def _reference(key: str) -> Reference:
+def reference_of(key: str) -> Reference:
+    """Return the object that a key stands for."""
     namespace, _, rest = key.partition("_")
     name, group, kind = rest.rsplit("_", 2)
     return Reference(kind, namespace, name.replace("__", ":") if group == _RBAC else name, group)

@@ -4,73 +4,81 @@ The rules are those of `kubectl rollout status` (pkg/polymorphichelpers/rollout_
 pods must be available and not only ready, and that a Deployment may still finish after its progress deadline.
 """
 
+from collections.abc import Sequence
+from dataclasses import dataclass
+
 from talos_stacks.clients.kubernetes import pods
 from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers
-from talos_stacks.clients.kubernetes.nodes import nodes
-from talos_stacks.clients.kubernetes.objects import Object
+from talos_stacks.clients.kubernetes.nodes import Node
+from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.findings import join_names
 
 _KINDS = ("Deployment", "DaemonSet", "StatefulSet")
+_CONTROL_PLANE_TAINT = ("node-role.kubernetes.io/control-plane", "", "NoSchedule")
 
 
-async def count_unavailable_nodes(client: Client) -> int | None:
-    """Return how many Nodes cannot run pods; None if no Node can, as in a cluster without a CNI."""
-    all_nodes = list(await nodes(client))
-    usable = sum(node.ready and not node.unschedulable for node in all_nodes)
-    return len(all_nodes) - usable if usable else None
+@dataclass(frozen=True)
+class Pending:
+    """A rollout that is incomplete."""
+
+    reason: str
+    is_excused: bool = False
+    """Only the lack of a Node that can run its pods holds it up."""
+    dead_nodes: Sequence[str] = ()
+    """The Nodes that stop a DaemonSet. The pod on a dead Node never terminates, so the controller does not pass it."""
+
+
+def is_workload(reference: Reference) -> bool:
+    """Return whether an object is of a kind that has rollouts."""
+    return reference.group == "apps" and reference.kind in _KINDS
 
 
 def has_rolling_update(workload: Object) -> bool:
-    """Return whether changing this object starts a rolling update of pods."""
-    strategy = (workload.get("spec") or {}).get("updateStrategy") or {}
-    return workload.get("kind") in _KINDS and not workload["spec"].get("paused") and strategy.get("type") != "OnDelete"
+    """Return whether changing this workload starts a rolling update of pods."""
+    return not workload["spec"].get("paused") and Controller.of(workload).strategy.get("type") != "OnDelete"
 
 
-async def read_pending_reason(client: Client, path: str, *, down: int, require_available: bool) -> str:
-    """Return the ``pending_reason`` of the workload at a path, with the dead Nodes that can hold up a DaemonSet.
+async def read_pending(client: Client, workload: Object, nodes: Sequence[Node]) -> Pending | None:
+    """Return why a workload's rollout is incomplete. Unavailable Nodes excuse only the pods that they can hold up."""
+    reason = pending_reason(workload, down=0)
+    if not reason:
+        return None
+    usable = [node for node in nodes if node.ready and node.is_initialized and not node.unschedulable]
+    if not usable:  # as in a cluster whose CNI or cloud controller manager is installed later
+        return Pending(reason, is_excused=True)
+    stranded, culprit = await _examine_pods(client, workload, {node.name for node in nodes if node.ready})
+    down = min(len(nodes) - len(usable), len(stranded))
+    has_no_worker = all(_CONTROL_PLANE_TAINT in node.taints for node in nodes)
+    if stranded and (has_no_worker or not pending_reason(workload, down=down)):
+        return Pending(reason, is_excused=True)
+    dead = [node.name for node in nodes if not node.is_reporting]
+    if dead and workload["kind"] == "DaemonSet" and pending_reason(workload, down=down, require_available=False):
+        reason += (
+            f", and a pod on a dead Node counts against its maxUnavailable: repair {join_names(dead, limit=5)},"
+            " or set `retire: true`, which gives up the node's local data (docs/how-to/dead-node.md)"
+        )
+        return Pending(reason, dead_nodes=dead)
+    example = culprit or next(iter(stranded), None)
+    return Pending(f"{reason}, and {pods.describe(example)}" if example else reason)
 
-    The pod on such a Node never terminates, so the DaemonSet controller does not pass over it. ``down`` is the number
-    of unavailable Nodes. They excuse only the pods that they can hold up.
-    """
-    workload = await client.get(path)
-    reason = pending_reason(workload, down=0, require_available=require_available)
-    if not (reason and down):
-        return reason
-    excused = min(down, await _count_stranded_pods(client, workload))
-    reason = pending_reason(workload, down=excused, require_available=require_available)
-    has_old_pods = pending_reason(workload, down=excused, require_available=False)
-    dead = await dead_nodes(client) if has_old_pods and workload["kind"] == "DaemonSet" else []
-    if not dead:
-        return reason
-    return (
-        f"{reason}, and a pod on a dead Node counts against its maxUnavailable: repair {join_names(dead, limit=5)},"
-        " or set `retire: true`, which gives up the node's local data (docs/how-to/dead-node.md)"
-    )
 
-
-async def _count_stranded_pods(client: Client, workload: Object) -> int:
-    """Return how many of a workload's pods have no ready Node to run on, or 0 if another pod is to blame too."""
-    ready = {node.name for node in await nodes(client) if node.ready}
+async def _examine_pods(client: Client, workload: Object, ready: set[str]) -> tuple[list[pods.Pod], pods.Pod | None]:
+    """Return either a workload's pods that have no ready Node to run on, or a pod that fails for another reason."""
     controller = Controller.of(workload)
-    stranded = 0
+    stranded = []
     async for pod in Controllers(client).pods(controller.reference, controller.selector):
         if pods.is_finished(pod):
             continue
         node = pod["spec"].get("nodeName")
         if pods.is_unschedulable(pod) or (node and node not in ready):
-            stranded += 1
+            stranded.append(pod)
         elif not pods.is_serving(pod):
-            return 0
-    return stranded
+            return [], pod
+    return stranded, None
 
 
-async def dead_nodes(client: Client) -> list[str]:
-    """Return the Nodes whose kubelets have stopped reporting."""
-    return [node.name for node in await nodes(client) if not node.is_reporting]
-
-
-def pending_reason(workload: Object, *, down: int, require_available: bool) -> str:
+def pending_reason(workload: Object, *, down: int, require_available: bool = True) -> str:
     """Return why a rollout is incomplete, or "". With ``require_available``, the pods must also be available.
 
     ``down`` is the number of pods that may be missing or outdated.

@@ -37,8 +37,6 @@ class Outcome:
     """The skipped objects, each with the tool that has taken it over."""
     takeovers: list[Takeover] = field(default_factory=list)
     """The manifests whose missing objects were not created."""
-    live: dict[Reference, tuple[str, Object]] = field(default_factory=dict)
-    """The applied objects, each as its API path and its live state."""
 
     @property
     def actions(self) -> dict[Reference, str]:
@@ -136,7 +134,6 @@ class Applier:
         except _TakenOverError as error:
             outcome.taken_over[reference] = error.by
             return
-        outcome.live[reference] = (path, live)
         if before is None or _content(before) != _content(live):
             outcome.changed[reference] = "is missing" if before is None else "differs"
 

@@ -1,7 +1,8 @@
 """Sync the manifests that the control planes list to Kubernetes. Every retry starts from the live state."""
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
+from collections.abc import Awaitable, Callable, Container, Mapping, Sequence, Set
+from contextlib import suppress
 from typing import Any
 
 from talos_stacks import progress
@@ -13,6 +14,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
@@ -23,6 +25,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 MANUAL = "docs/how-to/manifests.md#object-ownership"
+ROLLOUTS = "the manifests' workloads to roll out"
 
 
 async def sync_manifests(
@@ -78,7 +81,7 @@ class _Sync:
         if self._outcome.rejected:
             raise OperationError(f"{self._outcome.describe_rejections(self._name)}; nothing was deleted")
         await self._retry("obsolete objects to be pruned", self._prune if prunes else self._record_prunable)
-        await self._retry("the manifests' workloads to roll out", self._rolled_out)
+        await self._retry(ROLLOUTS, self._rolled_out)
         return {**dict.fromkeys(current.staged, STAGED), **self._drift}
 
     async def _retry(self, waiting_for: str, work: Callable[[Client], Awaitable[str]]) -> None:
@@ -96,11 +99,28 @@ class _Sync:
             await inventory.move(api, known, source=inventory.SECRETS, target=inventory.NAME)
             # A control plane puts a Secret back into Talos's inventory for as long as its config has a copy.
             await inventory.move(api, self._secrets, source=inventory.NAME, target=inventory.SECRETS)
+        workloads = {reference: item for reference, item in self._desired.items() if rollouts.is_workload(reference)}
+        planned = await Applier(api, inventory_name=self._listing.inventory_name, dry_run=True).run(workloads)
+        # The entries precede the changes, so that an interrupted sync loses none. But a webhook that rejects them must
+        # not stop the apply, which may repair that webhook.
+        with suppress(KubernetesError):
+            await self._record(api, workloads, planned.changed)
         self._outcome = await applying.run(self._desired)
         for reference, verb in self._outcome.actions.items():
             self._changed.add(reference)
             self._wait_options.report(f"{self._name(reference)} was {verb}")
+        await self._record(api, workloads, self._changed)
         return "" if self._outcome.rejected else format_reasons(self._outcome.waiting)
+
+    async def _record(
+        self, api: Client, workloads: Mapping[Reference, DesiredObject], changed: Container[Reference]
+    ) -> None:
+        settled = {
+            reference
+            for reference, item in workloads.items()
+            if not self._state or is_synced(name_of(item.manifest), self._manifests, self._state)
+        }
+        await unverified.record(api, workloads, changed, settled=settled)
 
     def _pruner(self, api: Client) -> Pruner:
         kept = {*self._desired, *self._secrets, *self._released}
@@ -120,44 +140,14 @@ class _Sync:
         return ""
 
     async def _rolled_out(self, api: Client) -> str:
-        down = await rollouts.count_unavailable_nodes(api)
-        if down is None:
-            return ""
-        workloads = [
-            reference for reference, (_, live) in self._outcome.live.items() if rollouts.has_rolling_update(live)
-        ]
-        unfinished = await self._read_pending(api, workloads, down=0)
-        pending = await self._read_pending(api, unfinished, down=down) if down else unfinished
-        if pending and not await self._can_held_node_stop(api, pending):
-            return format_reasons(pending)
-        if unfinished:
-            node = "a held node" if pending else "an unavailable Node"
-            reasons = format_reasons(unfinished | pending)
-            warn(self._wait_options.report, f"not waiting for a rollout that {node} can stop: {reasons}")
-        return ""
-
-    async def _read_pending(self, api: Client, workloads: Iterable[Reference], *, down: int) -> dict[Reference, str]:
-        pending = {}
-        for reference in workloads:
-            path, _ = self._outcome.live[reference]
-            is_changed = self._is_changed(reference)
-            if reason := await rollouts.read_pending_reason(api, path, down=down, require_available=is_changed):
-                pending[reference] = reason
-        return pending
-
-    def _is_changed(self, reference: Reference) -> bool:
-        """Return whether this sync has changed an object, or an earlier attempt may have done so."""
-        if reference in self._changed or str(reference) in (self._state.get("drift") or {}):
-            return True
-        if not (self._manifests.is_resumed and self._state):  # Without a state, Talos has just created the objects.
-            return False
-        return not is_synced(name_of(self._desired[reference].manifest), self._manifests, self._state)
-
-    async def _can_held_node_stop(self, api: Client, pending: Iterable[Reference]) -> bool:
-        if not self._manifests.held or any(reference.kind != "DaemonSet" for reference in pending):
-            return False
-        dead = await rollouts.dead_nodes(api)
-        return bool(dead) and set(dead) <= set(self._manifests.held)
+        """Wait for what this sync has changed. Older entries wait for the end of the update, which may repair them."""
+        await unverified.forget_all_but(api, {*self._desired, *self._released})
+        own = {key: pending for key, pending in (await unverified.verify(api)).items() if key in self._changed}
+        due = unverified.find_due(own, self._manifests.held)
+        if own and not due:
+            reasons = format_reasons({key: pending.reason for key, pending in own.items()})
+            warn(self._wait_options.report, f"not waiting for a rollout that lacks an available Node: {reasons}")
+        return format_reasons(due)
 
     def _report_taken_over(self) -> None:
         """Report the manifests that other tools have taken over, and the skipped objects of each manifest and tool."""

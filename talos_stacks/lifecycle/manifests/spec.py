@@ -37,7 +37,6 @@ class Manifests(ResourceInputs):
         cluster_exists: Whether the cluster was bootstrapped before this update.
         held: The held nodes. A DaemonSet's rolling update can stop at one that is dead.
         released: The manifests that belong to the bootstrap only, each as a JSON list of its objects' identities.
-        is_resumed: Whether the last update is unfinished, and so may have applied more than the state has.
     """
 
     control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
@@ -49,7 +48,6 @@ class Manifests(ResourceInputs):
     cluster_exists: bool = field(default=True, metadata=wire("living", bool))
     held: Sequence[str] = field(default=(), metadata=wire(HELD, list, optional=True))
     released: Mapping[str, str] | None = field(default=None, metadata=wire("released", dict, optional=True))
-    is_resumed: bool = field(default=False, metadata=wire("resumed", bool, optional=True))
 
     @property
     def released_objects(self) -> dict[str, list[Mapping[str, Any]]]:

@@ -4,11 +4,12 @@ Most entries are annotations that precede some work on a node. The state adds th
 annotate. Only a passing observation or the user removes an entry. The gates, the reports and the exit code read this.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from typing import TypeVar
 
-from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import join_names
@@ -16,6 +17,7 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.health.workload.spec import is_skipped
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import (
     CORDON,
     SOAK,
@@ -31,6 +33,8 @@ from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Topology
 
+T = TypeVar("T")
+
 
 class Work(StrEnum):
     """What a record is about. The values are the names of the annotations, and appear in JSON output.
@@ -44,6 +48,8 @@ class Work(StrEnum):
     WORKLOADS = "workloads"
     SOAK = "soak"
     DRAIN = "cordoned"
+    MANIFEST = "manifest"
+    """The entry of a workload in `lifecycle.manifests.unverified`, which has the workload in place of a node."""
 
 
 STEPS = (Work.UPGRADE, Work.DRAIN, Work.HEALTH_GATE)
@@ -51,6 +57,7 @@ STEPS = (Work.UPGRADE, Work.DRAIN, Work.HEALTH_GATE)
 _NOT_PASSED = "it has not passed its health gate since its last change"
 _FIX_OR_REVERT = "fix the cause or revert the change, and run `talos-stacks up`"
 _FIX_OR_RETIRE = "fix the cause or set `retire: true`, and run `talos-stacks up`"
+_FIX_OR_REMOVE = "fix the cause, or correct or remove its manifest, and run `talos-stacks up`"
 _END_HOLD = "`up` continues with that once the node's hold ends"
 
 
@@ -60,6 +67,7 @@ class OpenRecords:
 
     records: Sequence[OpenRecord]
     nodes: Mapping[str, Node]
+    rollouts: unverified.Rollouts = field(default_factory=dict)
 
     @classmethod
     def of(cls, machines: Iterable[Addressable], listed: Sequence[Node]) -> "OpenRecords":
@@ -85,16 +93,18 @@ class OpenRecords:
 
         ``failed`` names the nodes that have just failed their gates, whatever their Nodes say.
         """
+        held = {node.name for node in topology.held}
         is_on = {
+            Work.MANIFEST: not is_skipped(),
             Work.SOAK: bool(topology.soak_seconds),
             Work.WORKLOADS: topology.rollout.workload_check.enabled and not is_skipped(),
         }
-        due = [record for record in self.records if is_on.get(Work(record.kind), True)]
+        records = (*self.records, *_manifest_records(self.rollouts, held))
+        due = [record for record in records if is_on.get(Work(record.kind), True)]
         unseen = {*failed, *self.find_absent(changed.names)}.intersection(node.name for node in topology.nodes)
         for name in unseen.difference(record.node for record in due):
             due.append(OpenRecord(name, Work.HEALTH_GATE, _NOT_PASSED, _FIX_OR_REVERT))
         due.sort(key=lambda record: (record.node, list(Work).index(Work(record.kind))))
-        held = {node.name for node in topology.held}
         ways_out = dict.fromkeys(held, _END_HOLD)
         for record in due:
             has_nothing_to_revert = record.node in changed.new and record.way_out == _FIX_OR_REVERT
@@ -112,14 +122,18 @@ def combine_per_node(records: Iterable[OpenRecord]) -> list[OpenRecord]:
 
 
 async def read_open_records(
-    machines: Iterable[Addressable],
+    machines: Collection[Addressable],
     control_planes: Sequence[Addressable],
     credentials: Credentials,
     wait_options: WaitOptions = QUICK_PROBE,
 ) -> OpenRecords | Unknown:
     """List the Nodes once, and return their records. By default, this waits only seconds for Kubernetes."""
-    listed = await _list_nodes([NodeRef.of(node) for node in control_planes], credentials, wait_options)
-    return listed if isinstance(listed, Unknown) else OpenRecords.of(machines, listed)
+
+    async def read(api: Client) -> OpenRecords:
+        records = OpenRecords.of(machines, list(await nodes.nodes(api)))
+        return replace(records, rollouts=await unverified.observe(api))
+
+    return await _query([NodeRef.of(node) for node in control_planes], credentials, wait_options, read)
 
 
 async def read_deployed_records(
@@ -139,7 +153,7 @@ async def nodes_by_address(
     control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions = QUICK_PROBE
 ) -> dict[str, Node] | Unknown:
     """Return all Nodes by address, for a caller that does not know yet which address a node has."""
-    listed = await _list_nodes(control_planes, credentials, wait_options)
+    listed = await _query(control_planes, credentials, wait_options, nodes.nodes)
     if isinstance(listed, Unknown):
         return listed
     return {address: node for node in listed for address in node.addresses}
@@ -150,12 +164,15 @@ def has_unfinished_step(node: Node | None) -> bool:
     return node is not None and any(record.kind in STEPS for record in _own_records(node.name, node))
 
 
-async def _list_nodes(
-    control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions
-) -> list[Node] | Unknown:
+async def _query(
+    control_planes: Sequence[NodeRef],
+    credentials: Credentials,
+    wait_options: WaitOptions,
+    read: Callable[[Client], Awaitable[T]],
+) -> T | Unknown:
     try:
         async with wait_options.client_pool(credentials) as client_pool:
-            return list(await poll_api(client_pool, control_planes, control_planes[-1], wait_options, nodes.nodes))
+            return await poll_api(client_pool, control_planes, control_planes[-1], wait_options, read)
     except (NotReady, KubernetesError) as error:
         return Unknown.from_error(error)
 
@@ -179,6 +196,12 @@ def _own_records(name: str, node: Node) -> Iterator[OpenRecord]:
     elif marker:
         command = marker.command.removesuffix(f" {name}")
         yield OpenRecord(name, Work.COMMAND, f"its {command} was interrupted", f"run `talos-stacks {command} {name}`")
+
+
+def _manifest_records(rollouts: unverified.Rollouts, held: Collection[str]) -> Iterator[OpenRecord]:
+    for workload, reason in unverified.find_due(rollouts, held).items():
+        cause = f"it has not been healthy since its manifest created or changed it: {reason}"
+        yield OpenRecord(str(workload), Work.MANIFEST, cause, _FIX_OR_REMOVE)
 
 
 def _workload_records(holder: Node) -> Iterator[OpenRecord]:

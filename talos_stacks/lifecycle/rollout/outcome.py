@@ -11,6 +11,7 @@ from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
 from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.last_check import wait_for_entries
 from talos_stacks.lifecycle.node.open_records import OpenRecords, combine_per_node, read_open_records
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates, Uncordon
@@ -42,6 +43,7 @@ class OutcomeCheck:
         self._wait_options = wait_options
         self._changed = changed
         self._slots = asyncio.Semaphore(_CONCURRENCY)
+        self._awaits_manifests = False
         self.failures: Mapping[str, str] = {}
 
     async def repeat_gates(
@@ -53,12 +55,18 @@ class OutcomeCheck:
         """
         answer = await self._read_records(QUICK_PROBE)
         records = OpenRecords.of((), ()) if isinstance(answer, Unknown) else answer  # The last look reads them again.
+        self._awaits_manifests = bool(records.rollouts) and not is_partial
         has_entries = bool(records.records or self._changed.names)
         is_brief = has_entries and (is_partial or await self._is_repair(leaving))
         gates = RepeatedGates(self._topology, self._credentials, self._wait_options, is_brief=is_brief)
         self.failures = await gates.run(records, self._changed, uncordon)
         if self.failures and not is_brief:
             await self.require_nothing_open()
+
+    async def wait_for_manifests(self) -> None:
+        """Wait for the workloads that have entries. Call this after the last step, which may be their repair."""
+        if self._awaits_manifests:
+            await wait_for_entries(self._topology, self._credentials, self._wait_options)
 
     async def require_nothing_open(self, besides: str = "") -> None:
         """Raise OperationError if the list cannot be read, or has an entry of a node not held and not ``besides``."""

@@ -4,18 +4,14 @@ import json
 
 import pytest
 
-from talos_stacks.clients.kubernetes.rollouts import (
-    count_unavailable_nodes,
-    has_rolling_update,
-    pending_reason,
-    read_pending_reason,
-)
+from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, Node
+from talos_stacks.clients.kubernetes.rollouts import has_rolling_update, pending_reason, read_pending
 from tests.clients.kubernetes.store import Store
 from tests.contract.rollouts import RECORDING
 from tests.contract.rollouts.scenarios import HEALTHY, WITH_DEAD_NODE
 
 RECORDED = json.loads(RECORDING.read_text())
-PATH = "/apis/apps/v1/namespaces/default/workloads/web"
+CONTROL_PLANE = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
 
 
 def history(name):
@@ -23,18 +19,25 @@ def history(name):
     return [RECORDED[name]["workload"] | {"status": status} for status in RECORDED[name]["statuses"]]
 
 
-def reason(workload, *, require_available=True):
-    return pending_reason(workload, down=0, require_available=require_available)
+def reason(workload):
+    return pending_reason(workload, down=0)
+
+
+def node(name, ready="True", **spec):
+    status = {"conditions": [{"type": "Ready", "status": ready}]}
+    return Node.of({"metadata": {"name": name}, "spec": spec, "status": status})
+
+
+async def read_due(name, nodes, pods):
+    """Return why the rollout must be awaited, or ""."""
+    store = Store({f"/api/v1/namespaces/default/pods/{pod['metadata']['name']}": pod for pod in pods})
+    async with store.client() as client:
+        pending = await read_pending(client, history(name)[-1], nodes)
+    return "" if pending is None or pending.is_excused else pending.reason
 
 
 async def read_with_dead_node(name, *, w2="Unknown", with_pods=True):
-    store = Store({PATH: history(name)[-1]})
-    for pod in RECORDED[name]["pods"] if with_pods else ():
-        store.objects[f"/api/v1/namespaces/default/pods/{pod['metadata']['name']}"] = pod
-    for node, ready in {"cp1": "True", "w1": "True", "w2": w2}.items():
-        store.put(f"/api/v1/nodes/{node}", "Node", status={"conditions": [{"type": "Ready", "status": ready}]})
-    async with store.client() as client:
-        return await read_pending_reason(client, PATH, down=1, require_available=True)
+    return await read_due(name, [node("cp1"), node("w1"), node("w2", w2)], RECORDED[name]["pods"] if with_pods else ())
 
 
 @pytest.mark.parametrize("name", HEALTHY | WITH_DEAD_NODE)
@@ -46,13 +49,8 @@ def test_rollout_finishes_if_kubectl_says_so_and_only_with_its_last_status(name)
 
 
 @pytest.mark.parametrize("name", ["deployment-of-one-broken", "deployment-past-deadline", "deployment-without-room"])
-def test_old_pod_is_awaited_even_if_this_update_has_not_changed_the_deployment(name):
-    assert "still the old ones" in reason(history(name)[-1], require_available=False)
-
-
-@pytest.mark.parametrize("name", ["deployment-recreated-broken", "daemonset-of-one-broken"])
-def test_unchanged_workload_does_not_have_to_be_available(name):
-    assert reason(history(name)[-1], require_available=False) == ""
+def test_available_old_pod_does_not_finish_a_rollout(name):
+    assert "still the old ones" in reason(history(name)[-1])
 
 
 @pytest.mark.parametrize(("name", "is_advised"), [("statefulset-reverted", True), ("deployment-broken", False)])
@@ -70,15 +68,42 @@ def test_deployment_has_one_replica_by_default():
 
 @pytest.mark.parametrize("spec", [{"paused": True}, {"updateStrategy": {"type": "OnDelete"}}])
 def test_workload_that_replaces_no_pod_by_itself_is_not_awaited(spec):
-    assert not has_rolling_update({"kind": "Deployment" if "paused" in spec else "DaemonSet", "spec": spec})
+    assert not has_rolling_update(
+        {"kind": "Deployment" if "paused" in spec else "DaemonSet", "metadata": {}, "spec": spec}
+    )
 
 
-async def test_cordoned_node_is_unavailable():
-    store, status = Store(), {"conditions": [{"type": "Ready", "status": "True"}]}
-    for name in ("w1", "w2", "w3"):
-        store.put(f"/api/v1/nodes/{name}", "Node", spec={"unschedulable": name == "w3"}, status=status)
-    async with store.client() as client:
-        assert await count_unavailable_nodes(client) == 1
+UNSCHEDULABLE = {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "reason": "NoRoom"}]}
+
+
+@pytest.mark.parametrize(
+    ("nodes", "is_due"),
+    [
+        pytest.param([node("cp1", taints=[CONTROL_PLANE]), node("w1")], True, id="a worker"),
+        pytest.param([node("cp1")], True, id="a schedulable control plane"),
+        pytest.param([node("cp1", taints=[CONTROL_PLANE])], False, id="no worker"),
+        pytest.param([node("cp1", "False"), node("w1", "False")], False, id="no CNI"),
+        pytest.param([node("w1", taints=[{"key": UNINITIALIZED, "effect": "NoSchedule"}])], False, id="no CCM"),
+        pytest.param([node("w1", unschedulable=True)], False, id="cordoned"),
+    ],
+)
+async def test_unschedulable_pods_are_excused_only_where_no_node_could_run_them(nodes, is_due):
+    pods = [pod | {"spec": {}, "status": UNSCHEDULABLE} for pod in RECORDED["dead-statefulset-broken"]["pods"]]
+    assert ("is not scheduled: NoRoom" in await read_due("dead-statefulset-broken", nodes, pods)) is is_due
+
+
+async def test_lack_of_workers_excuses_no_pod_that_fails_on_a_control_plane():
+    failing = {"spec": {"nodeName": "cp1"}, "status": {"phase": "Running"}}
+    pods = [pod | failing for pod in RECORDED["dead-statefulset-broken"]["pods"]]
+    due = await read_due("dead-statefulset-broken", [node("cp1", taints=[CONTROL_PLANE])], pods)
+    assert "on cp1 is running but not ready" in due
+
+
+@pytest.mark.parametrize(
+    "workload", [{"kind": "Deployment", "spec": {"replicas": 0}}, {"kind": "DaemonSet", "spec": {}}]
+)
+def test_workload_that_wants_no_pod_has_rolled_out(workload):
+    assert reason(workload | {"metadata": {"generation": 1}, "status": {"observedGeneration": 1}}) == ""
 
 
 async def test_pod_that_the_scheduler_has_not_seen_yet_is_not_stranded(monkeypatch):

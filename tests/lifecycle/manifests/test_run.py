@@ -8,28 +8,36 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
+import pulumi
 import pytest
 import yaml
+from talos_stacks.components.rollout.first_manifests import require_first_workloads
 
-from talos_stacks.clients.kubernetes import Client, inventory, rollouts
+from talos_stacks.clients.kubernetes import Client, inventory
 from talos_stacks.clients.kubernetes.objects import Objects
 from talos_stacks.clients.talos import Credentials, CredentialsError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
 from talos_stacks.health.polling import Backoff
+from talos_stacks.health.probes import ONE_TRY
+from talos_stacks.health.workload.spec import SKIP
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.bootstrap import create_bootstrap_objects
+from talos_stacks.lifecycle.manifests.last_check import record_new_cluster, wait_for_entries
 from talos_stacks.lifecycle.manifests.run import sync_manifests
 from talos_stacks.lifecycle.manifests.secrets import write_secrets
 from talos_stacks.lifecycle.manifests.spec import INVENTORIED, BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.manifests.survey import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.lifecycle_provider.resources.base import Call
 from talos_stacks.lifecycle_provider.resources.bootstrap_manifests import BootstrapManifestsResource
 from talos_stacks.lifecycle_provider.resources.manifests import ManifestsResource
 from tests.clients.kubernetes.store import Json, Store
+from tests.components.rollout.support import lab_topology
 from tests.docs.outputs import assert_documented
 
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -37,6 +45,9 @@ INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{inventory.NAME}"
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "web", "labels": {"a": "b"}}}
 SECRET = "/api/v1/namespaces/web/secrets/key"
 NODES = "/api/v1/nodes"
+AGENT = "/apis/apps/v1/namespaces/default/daemonsets/agent"
+RECORD = f"/api/v1/namespaces/kube-system/configmaps/{unverified.NAME}"
+TOPOLOGY = lab_topology()
 BUILT_IN: dict[str, list[Json]] = {"11-core-dns": []}
 NO_CREDENTIALS = Credentials(b"", b"", b"")
 
@@ -284,56 +295,180 @@ async def test_rollouts_are_only_awaited_with_a_ready_node(cluster: Cluster) -> 
     cluster.store.objects[f"{NODES}/a"] = node
     await cluster.sync()
     node["status"]["conditions"][0]["status"] = "True"  # type: ignore[index]
+    web["spec"] = {"replicas": 1, "image": "other"}
     with pytest.raises(
         OperationError, match=r"waited .* for the manifests' workloads.*Deployment default/web: 0 of 1 pods"
     ):
         await cluster.sync()
 
 
-def add_unavailable_agent(cluster: Cluster, manifest: str) -> None:
-    """List a DaemonSet whose only pod is updated, and never becomes available."""
-    status = {"desiredNumberScheduled": 1, "updatedNumberScheduled": 1}
-    agent = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent"}, "spec": {}, "status": status}
+def add_unavailable_agent(cluster: Cluster, manifest: str = "99-own", image: str = "one") -> None:
+    """List a DaemonSet, whose only pod is updated and not available if it is new."""
+    agent = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent"}, "spec": {"image": image}}
     cluster.control_planes["cp1"].lists[manifest] = [agent]
     cluster.store.put(f"{NODES}/a", "Node", status={"conditions": [{"type": "Ready", "status": "True"}]})
+    if AGENT not in cluster.store.objects:
+        cluster.store.put(AGENT, "DaemonSet", metadata={"namespace": "default"}, spec={})
+        set_available(cluster, 0)
+
+
+def set_available(cluster: Cluster, count: int) -> None:
+    status = {"desiredNumberScheduled": 1, "updatedNumberScheduled": 1, "numberAvailable": count}
+    cluster.store.objects[AGENT]["status"] = status
+
+
+def create_as_talos(cluster: Cluster, manifest: str = "99-own") -> None:
+    """Create the DaemonSet before the sync, which then has nothing to change."""
+    add_unavailable_agent(cluster, manifest)
+    cluster.store.objects[AGENT] |= {"apiVersion": "apps/v1", "spec": {"image": "one"}}
+
+
+async def open_entries(cluster: Cluster) -> list[str]:
+    """Return the entries that the end of an update leaves open."""
+    await wait_for_entries(TOPOLOGY, NO_CREDENTIALS, ONE_TRY)
+    return [str(reference) for reference in await unverified.observe(cluster.store.client())]
+
+
+async def deploy_healthy_agent(cluster: Cluster) -> None:
+    add_unavailable_agent(cluster)
+    set_available(cluster, 1)
+    await cluster.sync()
+    set_available(cluster, 0)
+
+
+async def test_failed_revert_stays_open_until_the_workload_is_seen_healthy(cluster: Cluster) -> None:
+    await deploy_healthy_agent(cluster)
+    for image in ("two", "one"):
+        add_unavailable_agent(cluster, image=image)
+        with pytest.raises(OperationError, match="DaemonSet default/agent: 0 of 1 pods are available"):
+            await cluster.sync()
+    await cluster.sync()
+    assert await open_entries(cluster) == ["DaemonSet default/agent"]
+    set_available(cluster, 1)
+    assert await open_entries(cluster) == []
+    set_available(cluster, 0)
+    assert await open_entries(cluster) == []
+
+
+async def test_open_entry_fails_the_run_until_the_workload_is_healthy(cluster: Cluster, monkeypatch) -> None:
+    add_unavailable_agent(cluster)
+    with pytest.raises(OperationError):
+        await cluster.sync()
+
+    async def end_run() -> None:
+        check = OutcomeCheck(TOPOLOGY, NO_CREDENTIALS, ONE_TRY)
+        await check.repeat_gates()
+        await check.wait_for_manifests()
+        await check.require_nothing_open()
+
+    entry = r"^DaemonSet default/agent: it has not been healthy .*: 0 of 1 pods are available; fix the cause"
+    with pytest.raises(OperationError, match=entry):
+        await end_run()
+    with monkeypatch.context() as skipped:
+        skipped.setenv(SKIP, "1")
+        await end_run()
+    with pytest.raises(pulumi.RunError, match=entry):
+        await require_first_workloads(TOPOLOGY, NO_CREDENTIALS, ONE_TRY)
+    for available in (1, 0):
+        set_available(cluster, available)
+        await end_run()
+
+
+async def test_workload_that_breaks_by_itself_blocks_no_other_change_of_its_manifest(cluster: Cluster) -> None:
+    await deploy_healthy_agent(cluster)
+    cluster.store.objects[AGENT]["status"]["updatedNumberScheduled"] = 0
+    cluster.control_planes["cp1"].lists["99-own"].append(config_map("new"))
+    await cluster.sync()
+    assert "new" in config_maps(cluster) and await open_entries(cluster) == []
+
+
+async def test_sync_that_is_killed_after_a_change_leaves_its_entry(cluster: Cluster, monkeypatch) -> None:
+    await deploy_healthy_agent(cluster)
+    add_unavailable_agent(cluster, image="two")
+    apply = Client.apply
+
+    async def apply_and_die(self, *arguments, dry_run, **options):
+        live = await apply(self, *arguments, dry_run=dry_run, **options)
+        if not dry_run:
+            raise RuntimeError("killed")
+        return live
+
+    monkeypatch.setattr(Client, "apply", apply_and_die)
+    with pytest.raises(RuntimeError, match="killed"):
+        await cluster.sync()
+    assert await open_entries(cluster) == ["DaemonSet default/agent"]
+
+
+async def test_entry_that_cannot_be_written_first_does_not_stop_the_apply(cluster: Cluster, monkeypatch) -> None:
+    await deploy_healthy_agent(cluster)
+    add_unavailable_agent(cluster, image="repaired")
+    merge = unverified.merge_data
+
+    async def merge_once_repaired(*arguments):
+        if cluster.store.objects[AGENT]["spec"]["image"] != "repaired":
+            cluster.store.fails = 1
+        await merge(*arguments)
+
+    monkeypatch.setattr(unverified, "merge_data", merge_once_repaired)
+    with pytest.raises(OperationError, match="DaemonSet default/agent: 0 of 1 pods are available"):
+        await cluster.sync()
+
+
+async def test_workload_that_talos_has_created_before_the_sync_is_open(cluster: Cluster) -> None:
+    cluster.store.put(RECORD, "ConfigMap", data={"kube-system_coredns_apps_Deployment": "verified"})
+    create_as_talos(cluster)
+    await cluster.sync()
+    assert await open_entries(cluster) == ["DaemonSet default/agent"]
+
+
+@pytest.mark.parametrize("how", ["removed", "deleted", "taken over"])
+async def test_user_ends_an_entry(cluster: Cluster, how: str) -> None:
+    add_unavailable_agent(cluster)
+    with pytest.raises(OperationError):
+        await cluster.sync()
+    if how == "removed":  # This Talos version prunes nothing, so the DaemonSet stays.
+        cluster.control_planes["cp1"] = ControlPlane(BUILT_IN, tag="v1.12.4")
+        await cluster.sync()
+    elif how == "deleted":
+        del cluster.store.objects[AGENT]
+    else:
+        cluster.store.objects[AGENT]["metadata"] |= FLUX
+    assert await open_entries(cluster) == []
 
 
 @pytest.mark.parametrize(
-    ("manifest", "stored", "is_resumed", "is_awaited"),
+    ("manifest", "stored", "is_open"),
     [
-        ("99-own", {"manifests": {"own": "before"}}, True, True),
-        ("99-own", {"manifests": {"own": "before"}}, False, False),
-        ("99-own", {"manifests": {"own": "now"}, "talos": "v1.13.0"}, True, False),
-        ("99-own", {"drift": {"DaemonSet default/agent": "differs"}}, False, True),
-        ("10-kube-proxy", {"talos": "v1.13.0"}, True, True),
-        ("10-kube-proxy", {"settings": "before"}, True, True),
-        ("10-kube-proxy", {"manifests": {"own": "before", "(secret 1)": "now"}}, True, False),
-        ("99-hidden", {"manifests": {"own": "now", "(secret 1)": "before"}}, True, True),
+        ("99-own", {"manifests": {"own": "before"}}, True),
+        ("99-own", {"manifests": {"own": "now"}, "talos": "v1.13.0"}, False),
+        ("99-own", None, False),
+        ("10-kube-proxy", {"talos": "v1.13.0"}, True),
+        ("10-kube-proxy", {"settings": "before"}, True),
+        ("10-kube-proxy", {"manifests": {"own": "before", "(secret 1)": "now"}}, False),
+        ("99-hidden", {"manifests": {"own": "now", "(secret 1)": "before"}}, True),
     ],
 )
-async def test_repeated_sync_awaits_the_workloads_that_the_failed_one_may_have_changed(
-    cluster: Cluster, manifest: str, stored: Json, is_resumed: bool, is_awaited: bool
+async def test_cluster_without_a_record_gets_entries_only_for_the_manifests_that_differ_from_the_state(
+    cluster: Cluster, manifest: str, stored: Json | None, is_open: bool
 ) -> None:
-    add_unavailable_agent(cluster, manifest)
-    first = replace(cluster.manifests, texts={"own": "now", "(secret 1)": "now"})
-
-    async def update(manifests: Manifests) -> None:
-        call = Call(lambda: NO_CREDENTIALS, cluster.messages.append)
-        await ManifestsResource().update(first.properties() | stored, manifests.properties(), call)
-
-    failure = pytest.raises(OperationError, match="DaemonSet default/agent: 0 of 1 pods are available")
-    with failure:
-        await update(first)
-    with failure if is_awaited else contextlib.nullcontext():
-        await update(replace(first, is_resumed=is_resumed))
+    create_as_talos(cluster, manifest)
+    inputs = replace(cluster.manifests, texts={"own": "now", "(secret 1)": "now"}).properties()
+    call = Call(lambda: NO_CREDENTIALS, cluster.messages.append)
+    await ManifestsResource().update(inputs | stored if stored else {}, inputs, call)
+    assert bool(await open_entries(cluster)) is is_open
 
 
-async def test_resumed_first_update_does_not_await_the_workloads_that_talos_has_created(cluster: Cluster) -> None:
-    add_unavailable_agent(cluster, "99-own")
-    with pytest.raises(OperationError):
-        await cluster.sync()
-    inputs = replace(cluster.manifests, is_resumed=True).properties()
-    assert await ManifestsResource().create(inputs, Call(lambda: NO_CREDENTIALS, print)) == {"drift": None}
+@pytest.mark.parametrize("is_listed", [True, False], ids=["listed", "bootstrap only"])
+async def test_every_workload_of_a_new_cluster_is_open(cluster: Cluster, is_listed: bool) -> None:
+    create_as_talos(cluster)
+    await cluster.sync()  # as in a repetition of the first update
+    node = cluster.control_planes[TOPOLOGY.bootstrap.name] = cluster.control_planes["cp1"]
+    unlisted = [] if is_listed else node.lists.pop("99-own")
+    assert await record_new_cluster(TOPOLOGY, NO_CREDENTIALS, ONE_TRY, unlisted)
+    if unlisted:
+        node.names, cluster.released = [], {"own": json.dumps(unlisted)}
+    await cluster.sync()
+    assert await open_entries(cluster) == ["DaemonSet default/agent"]
 
 
 async def test_rollout_that_an_unavailable_node_excuses_gets_a_warning(cluster: Cluster) -> None:
@@ -343,25 +478,18 @@ async def test_rollout_that_an_unavailable_node_excuses_gets_a_warning(cluster: 
     metadata = {"namespace": "default", "ownerReferences": [owner]}
     cluster.store.put("/api/v1/namespaces/default/pods/agent-b", "Pod", metadata=metadata, spec={"nodeName": "b"})
     await cluster.sync()
-    assert "an unavailable Node can stop: DaemonSet default/agent: 0 of 1 pods are available" in cluster.messages[-1]
+    assert "lacks an available Node: DaemonSet default/agent: 0 of 1 pods are available" in cluster.messages[-1]
+    assert await open_entries(cluster) == ["DaemonSet default/agent"]
 
 
-async def test_stuck_daemon_set_is_not_awaited_if_every_dead_node_is_held(cluster: Cluster, monkeypatch) -> None:
-    agent = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent"}, "spec": {}}
-    cluster.control_planes["cp1"].lists["99-own"] = [agent]
-    for name, ready in (("a", "True"), ("b", "Unknown"), ("c", "Unknown")):
-        status = {"conditions": [{"type": "Ready", "status": ready}]}
-        cluster.store.objects[f"{NODES}/{name}"] = {"metadata": {"name": name}, "status": status}
-    monkeypatch.setattr(rollouts, "read_pending_reason", AsyncMock(return_value="1 of 3 pods are updated"))
-
-    async def sync(*held: str) -> None:
-        manifests = replace(cluster.manifests, held=held)
-        await sync_manifests(manifests, NO_CREDENTIALS, cluster.messages.append, prunes=True)
-
-    with pytest.raises(OperationError, match="DaemonSet default/agent"):
-        await sync("b")
-    await sync("b", "c")
-    assert any("not waiting for a rollout that a held node can stop" in line for line in cluster.messages)
+@pytest.mark.parametrize("held", ["b", "bc"])
+async def test_stuck_daemon_set_is_not_awaited_if_every_dead_node_is_held(cluster: Cluster, held: str) -> None:
+    add_unavailable_agent(cluster)
+    cluster.store.objects[AGENT]["status"] = {"desiredNumberScheduled": 3}
+    for name in "bc":
+        cluster.store.put(f"{NODES}/{name}", "Node", status={"conditions": [{"type": "Ready", "status": "Unknown"}]})
+    with pytest.raises(OperationError, match="repair b and c") if held == "b" else contextlib.nullcontext():
+        await sync_manifests(replace(cluster.manifests, held=[*held]), NO_CREDENTIALS, print, prunes=True)
 
 
 async def test_empty_manifest_list_is_reported_and_changes_nothing(cluster: Cluster) -> None:

@@ -40,6 +40,7 @@ from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
 from tests.memory_cluster.errors import HttpError
 
 RECORD = OpenRecord("w1", Work.WORKLOADS, "the shop is missing", "revert the change")
+OF_NODES = set(Work) - {Work.MANIFEST}
 
 
 def topology_of(memory, held=(), **rollout):
@@ -76,7 +77,7 @@ async def test_one_list_has_each_kind_of_record_with_its_cause_and_way_out(memor
     await leave_every_record(memory)
     memory.calls.clear()
     records = (await read(memory)).records
-    assert sorted(record.kind for record in records) == sorted(Work)
+    assert sorted(record.kind for record in records) == sorted(OF_NODES)
     assert all(record.node == "w1" and record.cause and record.way_out for record in records)
     assert "shop" in next(record.cause for record in records if record.kind is Work.WORKLOADS)
     assert [str(call) for call in memory.calls if "nodes" in str(call)] == ["list nodes"]
@@ -107,9 +108,9 @@ async def test_silence_is_not_taken_for_no_records(memory):
 
 async def test_record_of_a_check_that_is_turned_off_is_not_due(memory):
     await leave_every_record(memory)
-    assert {record.kind for record in await due(memory, soak=60)} == set(Work)
+    assert {record.kind for record in await due(memory, soak=60)} == OF_NODES
     without = await due(memory, workloadCheck={"enabled": False})
-    assert {record.kind for record in without} == set(Work) - {Work.SOAK, Work.WORKLOADS}
+    assert {record.kind for record in without} == OF_NODES - {Work.SOAK, Work.WORKLOADS}
 
 
 async def test_record_of_a_held_node_waits_for_the_end_of_the_hold(memory):
@@ -149,7 +150,7 @@ async def test_status_has_one_line_and_one_command_for_a_node_with_every_record(
     status = Status.of("lab", desired, observed)
     (line,) = (finding for finding in status.findings if finding.startswith("w1"))
     assert re.findall("`(.*?)`", line) == ["talos-stacks up"] and "rolls back" in line and "shop" in line
-    assert len(status.unfinished) == len(Work) and len({entry["hint"] for entry in status.unfinished}) == 1
+    assert len(status.unfinished) == len(OF_NODES) and len({entry["hint"] for entry in status.unfinished}) == 1
     assert any("shop" in blocker for blocker in rollout_blockers(desired, observed))
 
 
@@ -174,7 +175,7 @@ async def test_new_node_is_not_told_to_revert(memory, has_node):
 async def test_skipping_the_health_checks_excuses_only_the_workloads(memory, monkeypatch):
     await leave_every_record(memory)
     monkeypatch.setenv(SKIP, "1")
-    assert {record.kind for record in await due(memory, soak=60)} == set(Work) - {Work.WORKLOADS}
+    assert {record.kind for record in await due(memory, soak=60)} == OF_NODES - {Work.WORKLOADS}
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from talos_stacks.clients.kubernetes.controllers import Controller, Controllers
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, cordon, last_heartbeat, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
-from talos_stacks.clients.kubernetes.rollouts import read_pending_reason
+from talos_stacks.clients.kubernetes.rollouts import read_pending
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.workload.presets import PRESETS, find_checks
@@ -152,7 +152,7 @@ async def test_pods_become_available_and_a_stuck_update_accounts_for_its_pod(cli
     await client.post(path, {"metadata": {"name": "my-web"}, "spec": spec})
 
     async def is_available() -> bool:
-        return not await read_pending_reason(client, f"{path}/my-web", down=0, require_available=True)
+        return not await read_pending(client, await client.get(f"{path}/my-web"), list(await nodes(client)))
 
     async def stuck_update() -> RollingUpdate | None:
         update = await read_update(Controllers(client), Controller.of(await client.get(f"{path}/my-web")))
@@ -519,7 +519,8 @@ async def test_powered_off_node_and_its_pods_are_not_ready(cluster: Lab, client:
     await client.merge(proxy, {"spec": {"template": {"metadata": {"annotations": {"restarted": "now"}}}}})
 
     async def rollout_is_stuck() -> bool:
-        reason = await read_pending_reason(client, proxy, down=1, require_available=True)
+        pending = await read_pending(client, await client.get(proxy), list(await nodes(client)))
+        reason = pending.reason if pending else ""
         running = {pod["spec"]["nodeName"] for pod in await pods(client, tier="node")}
         return running == {"cp1", "w1"} and "of 3 pods are updated" in reason and "repair w2," in reason
 

@@ -21,6 +21,7 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.kubeadm_removal.marker import has_unfinished_removal
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.survey import describe_takeovers
 from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -95,7 +96,7 @@ async def observe_cluster(
             async with slots:
                 return await node_status.query_node(client_pool, node)
 
-        etcd, kubernetes, machines, open_ports, stale_vms = await asyncio.gather(
+        etcd, (kubernetes, rollouts), machines, open_ports, stale_vms = await asyncio.gather(
             etcd_maintenance.collect_report(client_pool, topology.members),
             _list_kubernetes_nodes(client_pool, topology),
             asyncio.gather(*map(query_node, topology.nodes)),
@@ -129,7 +130,9 @@ async def observe_cluster(
         return replace(observed, kubernetes_error=kubernetes)
     foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
     observed = replace(observed, unfinished_removals=tuple(filter(has_unfinished_removal, listed)))
-    records = OpenRecords.of((*topology.nodes, *topology.retiring), listed).due_in(topology, changed)
+    records = replace(OpenRecords.of((*topology.nodes, *topology.retiring), listed), rollouts=rollouts).due_in(
+        topology, changed
+    )
     observed = replace(observed, open_records=tuple(records))
     takeovers = await _query_takeovers(topology, reports, credentials, resources)
     return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
@@ -170,8 +173,10 @@ async def _inspect(client_pool: ClientPool, topology: Topology, node: Node, repo
     return await inspect_node(RunningNode(topology, node, client, config))
 
 
-async def _list_kubernetes_nodes(client_pool: ClientPool, topology: Topology) -> list[Heartbeat] | str | NoKubeconfig:
-    """Return the Nodes and their Leases from the endpoint, or the reason why that failed."""
+async def _list_kubernetes_nodes(
+    client_pool: ClientPool, topology: Topology
+) -> tuple[list[Heartbeat] | str | NoKubeconfig, unverified.Rollouts]:
+    """Return the Nodes and their Leases from the endpoint, or why that failed, and the manifests' open entries."""
     last_error = ""
     control_planes = topology.members if client_pool.has_kubeadm_credentials else topology.controlplanes
     for control_plane in control_planes:  # any of them can issue a kubeconfig
@@ -179,7 +184,7 @@ async def _list_kubernetes_nodes(client_pool: ClientPool, topology: Topology) ->
             context = await client_pool.kubernetes_context(control_plane)
         except (TalosError, CredentialsError) as error:
             if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED:
-                return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True)
+                return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True), {}
             last_error = str(error)
             continue
         try:
@@ -189,7 +194,8 @@ async def _list_kubernetes_nodes(client_pool: ClientPool, topology: Topology) ->
                 timeout=_STATUS_PROBE.call_timeout,
             ) as client:
                 renewals = await nodes.last_heartbeats(client)
-                return [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]
+                listed = [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]
+                return listed, await unverified.observe(client)
         except KubernetesError as error:
-            return str(error)
-    return NoKubeconfig(last_error)
+            return str(error), {}
+    return NoKubeconfig(last_error), {}
