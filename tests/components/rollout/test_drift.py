@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.rollout import time_limit
+from talos_stacks.components.update import drift
 
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.clients.kubernetes import Node
@@ -15,11 +16,14 @@ from talos_stacks.deployed.catch_up import find_drift
 from talos_stacks.deployed.found_work import found_work, with_found_work
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.health.node_status import NodeReport
+from talos_stacks.internal_variables import CONFIRMED_DRIFT, PRECEDES_UPDATE
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
+from talos_stacks.program_report.file import start_report
 from tests.components.rollout.memory_updates import Commit, Stack
 from tests.memory_cluster.errors import HttpError
+from tests.reports import reported
 
 pytestmark = pytest.mark.slow
 
@@ -195,3 +199,32 @@ async def test_next_node_keeps_its_pods_if_kubernetes_rejects_the_taint(deployed
 def _ignoring_taints(patch_node):
     """Act as an admission policy that keeps the taints."""
     return lambda name, patch: patch_node(name, {**patch, "spec": {**patch.get("spec", {}), "taints": None}})
+
+
+@pytest.mark.parametrize(
+    ("is_preview", "variables", "expected"),
+    [
+        (False, {}, "undone"),
+        (True, {PRECEDES_UPDATE: "yes"}, "undone"),
+        (True, {}, "not queried"),
+        (False, {CONFIRMED_DRIFT: ""}, "named"),
+        (False, {"PULUMI_OPTION_PLAN": "plan.json"}, "named"),
+        (False, {"PULUMI_OPTION_TARGET": "urn"}, "named"),
+    ],
+)
+async def test_program_undoes_drift_only_where_no_plan_leaves_it_out(
+    deployed, plan, is_preview, variables, expected, monkeypatch
+):
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: is_preview)
+    monkeypatch.setattr(drift, "admin_candidates", lambda _: [deployed.memory.credentials])
+    deployed.memory["w1"].schematic = "a" * 64
+    start_report()
+    state = await drift.with_drift(deployed.state, deployed.state, plan(START), ())
+    observed = {
+        "undone": state.ahead.releases,
+        "named": reported().unverified,
+        "not queried": not deployed.memory.calls,
+    }
+    assert [name for name, value in observed.items() if value] == [expected]
