@@ -11,10 +11,12 @@ from talos_stacks.components.runtime.instructions import Instructions
 from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.update import settled
 
+from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.deployed.settled import is_settled
 from talos_stacks.lifecycle.inspection.effects import Effect
 from talos_stacks.lifecycle.inspection.fault import Fault
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import COMMAND, CORDON, SOAK, UNVERIFIED
 from talos_stacks.program_report.file import start_report
 from talos_stacks.project import DATA
@@ -31,7 +33,7 @@ def cluster(empty_memory, monkeypatch):
     """The deployed nodes. ``findings`` has what the inspection of each one yields or raises."""
     for node in PLAN.topology.nodes:
         empty_memory.add(node.name, node.machine_type, node.address, config=STATE.nodes[node.name].text)
-    run = SimpleNamespace(nodes=empty_memory, findings=[], state=STATE, topology=PLAN.topology)
+    run = SimpleNamespace(nodes=empty_memory, findings=[], state=STATE, topology=PLAN.topology, monkeypatch=monkeypatch)
 
     async def probe(_):
         for finding in run.findings:
@@ -47,7 +49,13 @@ def annotated(key):
     return lambda run: run.nodes.kubernetes.annotations(WORKER).update({key: "true"})
 
 
+def open_manifest_entry(run):
+    workload = Reference("Deployment", "default", "shop", "apps")
+    run.monkeypatch.setattr(unverified, "observe", AsyncMock(return_value={workload: None}))
+
+
 REASONS = {
+    "manifest that has become healthy": open_manifest_entry,
     "dead node": lambda run: run.nodes[WORKER].power_off(),
     "staged config": lambda run: setattr(run.nodes[WORKER], "staged_config", TARGET),
     "held node": lambda run: setattr(run, "topology", run.topology.holding([WORKER])),
