@@ -16,6 +16,7 @@ from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.findings import did_you_mean, plural
+from talos_stacks.lifecycle.rollout.cni_switch import CniSwitch
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 
@@ -57,13 +58,18 @@ def run(options: argparse.Namespace) -> int:
     plan = "\n  ".join([f"{plural(len(names), 'node')} of {cluster} will be rebooted:", *lines])
     confirm(options, "\n".join([plan, *loss_lines(context, names)]), cluster)
     is_new = context.state is not None and not context.state.has_cluster(context.topology)
-    reboot = RollingReboot(context.topology, deployed, context.credentials, context.wait_options, is_new_cluster=is_new)
+    switch = CniSwitch(context.topology, context.credentials, context.wait_options)
+    rebooted: list[str] = []
     try:
         with lock.held() as check:
+            topology = run_async(switch.begin_reboots)
+            reboot = RollingReboot(topology, deployed, context.credentials, context.wait_options, is_new_cluster=is_new)
+            rebooted = reboot.rebooted
             run_async(lambda: reboot.run(names, partial(asyncio.to_thread, check)))
+            run_async(switch.finish_reboots)
             open_work = None if is_new else find_open_work(context)
     finally:
-        if left := [name for name in names if name not in reboot.rebooted]:
+        if left := [name for name in names if name not in rebooted]:
             print_progress(f"to continue, run: {resume_command(context.stack, options.project, ['reboot', *left])}")
     print_result(f"rebooted {plural(len(names), 'node')}")
     if open_work:

@@ -1,0 +1,202 @@
+"""The outage that the waiver `cni-change` accepts: from the update that switches the CNI until each node has rebooted.
+
+Pods on the old network cannot reach those on the new one, so no check of a workload can pass in between. The update
+therefore notes the workloads of all nodes first, in an annotation that no gate reads. After the last reboot, these
+notes become ordinary records of the workload check. The outage ends with those reboots, even if the waiver stays.
+"""
+
+import json
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TypeVar
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.findings import join_names
+from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
+from talos_stacks.health.workload.baseline import Loss, read_baselines
+from talos_stacks.health.workload.spec import PRESET_NAMES
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import CNI_SWITCH, WORKLOADS
+from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, records_on
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
+from talos_stacks.topology import Topology
+from talos_stacks.topology.health_checks import HealthCheck
+
+T = TypeVar("T")
+_Nodes = Mapping[NodeRef, Node]
+_NO_ANSWER = "unknown"
+"""The boot ID of a machine that does not answer. It never counts as the same boot, so it prolongs no outage."""
+
+
+@dataclass(frozen=True)
+class _Note:
+    """A Node's record from before the switch. ``boot`` is its boot ID at the end of the update, and empty before."""
+
+    record: str
+    boot: str = ""
+
+
+class CniSwitch:
+    """Its methods do nothing for a stack without the waiver."""
+
+    def __init__(self, topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
+        self._whole = topology
+        self._topology = topology.without_held_nodes()
+        self._credentials = credentials
+        self._wait_options = wait_options
+        self._is_waived = is_cni_change_waived(topology)
+        self._is_rebooting = False
+
+    async def begin_update(self, *, switches: bool) -> Topology:
+        """Return the topology for the gates of an update, which may be the switch or its repetition."""
+
+        async def is_accepted(api: Client, found: _Nodes) -> bool:
+            if switches:
+                for machine, node in found.items():
+                    await self._note_workloads(api, machine, node)
+                return True
+            if any(not note.boot for note in _notes(found).values()):
+                return True
+            await self._end_after_last_reboot(api, found)
+            return False
+
+        return await self._topology_for(is_accepted)
+
+    async def finish_update(self) -> None:
+        """Note which boots have to end, and warn about them. Raises NotReady and OperationError."""
+
+        async def note_boots(api: Client, found: _Nodes) -> None:
+            notes = _notes(found)
+            for machine, note in notes.items():
+                if not note.boot:
+                    notes[machine] = replace(note, boot=await self._boot_of(machine))
+                    await nodes.annotate(api, found[machine].name, {CNI_SWITCH: json.dumps(vars(notes[machine]))})
+            self._warn_about(await self._find_old_boots(notes))
+
+        if self._is_waived:
+            await self._with_nodes(note_boots, self._wait_options)
+
+    async def begin_reboots(self) -> Topology:
+        """Return the topology for the gates of `reboot`."""
+
+        async def is_accepted(api: Client, found: _Nodes) -> bool:
+            self._is_rebooting = bool(await self._end_after_last_reboot(api, found))
+            return self._is_rebooting
+
+        return await self._topology_for(is_accepted)
+
+    async def finish_reboots(self) -> None:
+        """After the last node, wait for the workloads from before the switch. Raises NotReady and OperationError."""
+
+        async def credentials() -> Credentials:
+            return self._credentials
+
+        if not self._is_rebooting:
+            return
+        if left := await self._with_nodes(self._end_after_last_reboot, self._wait_options):
+            self._warn_about(left)
+            return
+        probe = HealthProbe(self._topology, (), credentials, self._wait_options)
+        await (await probe.recovery()).finish([node.name for node in self._topology.nodes])
+
+    async def _topology_for(self, is_accepted: Callable[[Client, _Nodes], Awaitable[bool]]) -> Topology:
+        """If Kubernetes is down, the operation may be its repair, and continues with all checks."""
+        try:
+            if self._is_waived and await self._with_nodes(is_accepted, replace(QUICK_PROBE, report=lambda _: None)):
+                return _without_checks(self._whole)
+        except (NotReady, OperationError) as error:
+            warn(self._wait_options.report, f"workloads are checked although {CNI_CHANGE} is waived: {error}")
+        return self._whole
+
+    async def _with_nodes(self, work: Callable[[Client, _Nodes], Awaitable[T]], wait_options: WaitOptions) -> T:
+        machines = {node.name: NodeRef.of(node) for node in self._topology.nodes}
+        control_planes = [machines[node.name] for node in self._topology.controlplanes]
+
+        async def attempt(api: Client) -> T:
+            found = nodes.match({name: item.address for name, item in machines.items()}, list(await nodes.nodes(api)))
+            return await work(api, {machines[name]: node for name, node in found.items()})
+
+        async with self._wait_options.client_pool(self._credentials) as client_pool:
+            try:
+                return await poll_api(client_pool, control_planes, control_planes[0], wait_options, attempt)
+            except KubernetesError as error:
+                raise OperationError(f"cannot keep track of the switch to another CNI: {error}") from None
+
+    async def _note_workloads(self, api: Client, machine: NodeRef, node: Node) -> None:
+        """The revert of a switch is a switch too, and has to bring back what ran before the first one."""
+        excluded = self._topology.rollout.workload_check.exclude_namespaces
+        report = partial(warn, self._wait_options.report)
+        baselines = await read_baselines(api, node, excluded, Loss.NOTHING, report) if node.ready else ()
+        record = RecoveryRecord(
+            name=machine.name,
+            node_name=node.name,
+            holder=node.name,
+            machine=machine,
+            is_control_plane=self._topology.node(machine.name).is_controlplane,
+            settings=frozenset(),
+            baselines=tuple(baselines),
+        )
+        for earlier in _records(node):
+            record = record.including(earlier)
+        await nodes.annotate(api, node.name, {CNI_SWITCH: json.dumps(vars(_Note(record.text))), WORKLOADS: None})
+
+    async def _end_after_last_reboot(self, api: Client, found: _Nodes) -> Sequence[str]:
+        """Return the nodes that have yet to reboot. If there are none, hand the notes over to the workload check."""
+        notes = _notes(found)
+        if left := await self._find_old_boots(notes):
+            return left
+        for node in (found[machine] for machine in notes):
+            records = _records(node)
+            text = records[0].including(records[-1]).text if records else None
+            await nodes.annotate(api, node.name, {CNI_SWITCH: None, WORKLOADS: text})
+        return []
+
+    async def _find_old_boots(self, notes: Mapping[NodeRef, _Note]) -> Sequence[str]:
+        known = {machine: note.boot for machine, note in notes.items() if note.boot != _NO_ANSWER}
+        return [machine.name for machine, boot in known.items() if not boot or boot == await self._boot_of(machine)]
+
+    async def _boot_of(self, machine: NodeRef) -> str:
+        async with NODE_PROBE.client_pool(self._credentials) as client_pool:
+            try:
+                return await (await client_pool.client(machine)).boot_id()
+            except TalosError:
+                return _NO_ANSWER
+
+    def _warn_about(self, left: Sequence[str]) -> None:
+        if left:
+            outage = "applications may be down, and are not checked, until these nodes have rebooted for the new CNI"
+            warn(self._wait_options.report, f"{outage}: {join_names(left, limit=5)}")
+
+
+def _notes(found: _Nodes) -> dict[NodeRef, _Note]:
+    return {machine: note for machine, node in found.items() if (note := _note_on(node))}
+
+
+def _note_on(node: Node) -> _Note | None:
+    try:
+        return _Note(**json.loads(node.annotations[CNI_SWITCH]))
+    except (LookupError, ValueError, TypeError):
+        return None
+
+
+def _records(node: Node) -> list[RecoveryRecord]:
+    """Return the record in a Node's note and its ordinary one, as far as it has them."""
+    note = _note_on(node)
+    noted = records_on(replace(node, annotations={WORKLOADS: note.record})) if note else ()
+    return [*noted, *(record for record in records_on(node) if record.key == WORKLOADS)]
+
+
+def _without_checks(topology: Topology) -> Topology:
+    """The health checks would wait for pods too."""
+    rollout = topology.rollout
+    settings = {
+        "workload_check": rollout.workload_check.model_copy(update={"enabled": False}),
+        "health_checks": tuple(HealthCheck(preset=name, enabled=False) for name in PRESET_NAMES),
+    }
+    return topology.model_copy(update={"rollout": rollout.model_copy(update=settings)})
