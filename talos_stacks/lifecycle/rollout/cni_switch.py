@@ -9,7 +9,7 @@ import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TypeVar
+from typing import TypeVar, get_args
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
@@ -17,7 +17,6 @@ from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
 from talos_stacks.health.workload.baseline import Loss, read_baselines
-from talos_stacks.health.workload.spec import PRESET_NAMES
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CNI_SWITCH, WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
@@ -26,7 +25,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
 from talos_stacks.topology import Topology
-from talos_stacks.topology.health_checks import HealthCheck
+from talos_stacks.topology.health_checks import HealthCheck, Preset
 
 T = TypeVar("T")
 _Nodes = Mapping[NodeRef, Node]
@@ -197,6 +196,6 @@ def _without_checks(topology: Topology) -> Topology:
     rollout = topology.rollout
     settings = {
         "workload_check": rollout.workload_check.model_copy(update={"enabled": False}),
-        "health_checks": tuple(HealthCheck(preset=name, enabled=False) for name in PRESET_NAMES),
+        "health_checks": tuple(HealthCheck(preset=name, enabled=False) for name in get_args(Preset)),
     }
     return topology.model_copy(update={"rollout": rollout.model_copy(update=settings)})
