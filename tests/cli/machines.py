@@ -83,7 +83,9 @@ class Commands:
         """Make the commands read a state in which the nodes of the stack file are deployed as they are now."""
         nodes = {node["name"]: self._applied(node) for node in self.cluster["nodes"]}
         without_nodes = deployed_state(self.lab.secrets, self.lab.credentials(), self.config)
-        stack_state = replace(without_nodes, nodes=nodes, memberships=frozenset(nodes), is_bootstrapped=True)
+        stack_state = replace(
+            without_nodes, nodes=nodes, memberships=frozenset(nodes), is_bootstrapped=True, kubeconfig=("urn", "server")
+        )
         monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))

@@ -113,7 +113,9 @@ async def test_member_without_data_rejoins_while_kubernetes_is_down(commands, mo
     await machine.power_off()
     machine.wipe_etcd()
     await machine.power_on()
-    assert "no API server is ready" in await succeed(commands, "etcd", "rejoin", "cp3", "--yes")
+    monkeypatch.setattr("talos_stacks.lifecycle.rollout.outcome._LAST_LOOK_SECONDS", 1)
+    output = await fail(commands, "etcd", "rejoin", "cp3", "--yes")
+    assert "no API server is ready" in output and "cannot check the nodes for unfinished work" in output
     assert [entry.is_learner for entry in await member(lab, "cp3").members()] == [False] * 3
 
 

@@ -16,6 +16,7 @@ from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.health.unmet import Unknown
 from talos_stacks.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
@@ -424,6 +425,15 @@ def test_work_that_a_command_left_unfinished_is_not_passed_over(run, updates, fa
     code, _, err = run("up")
     assert (code, updates.options) == (int(not is_held), [])
     assert is_held or ("the shop is missing" in err and "add --yes" in err)
+
+
+def test_records_that_cannot_be_read_are_not_taken_for_none(run, updates, fake_pulumi, monkeypatch):
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": []}))
+    module = "talos_stacks.cli.commands.up.stack_update"
+    monkeypatch.setattr(f"{module}.StackState", Mock())
+    monkeypatch.setattr(f"{module}.find_open_records", lambda *_: Unknown("no API server is ready", ""))
+    code, _, err = run("up")
+    assert (code, updates.options) == (1, []) and "no API server is ready" in err
 
 
 def test_unfinished_update_is_refreshed_and_not_passed_over(run: Run, updates: Updates, fake_pulumi: Path) -> None:

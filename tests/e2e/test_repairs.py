@@ -7,6 +7,7 @@ import pytest
 
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.pulumi_state import StateIndex, tokens
+from tests.documents import document
 from tests.e2e.support import etcd_api
 from tests.e2e.support.lost_state import LostState
 from tests.e2e.support.patches import token_issuer
@@ -145,6 +146,34 @@ def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal, count: int) -> N
         assert "cleared the NOSPACE alarm" in rehearsal.cli("etcd", "disarm")
         rehearsal.call(etcd_api.write, identity, ADDRESS)
         rehearsal.cli("etcd", "status")
+
+
+def test_dead_node_retires_while_a_new_one_is_broken_and_each_update_fails(rehearsal: Rehearsal) -> None:
+    use_small_cluster(rehearsal, "proxmox", allowSchedulingOnControlPlanes=True)
+    with rehearsal.deployed():
+        dead = rehearsal.topology["nodes"][1]
+        new = dead | {"name": "new", "address": "10.30.0.131", "vmId": 931}
+        waiver = {"check": "unknown-argument", "reason": "a broken kubelet"}
+        rehearsal.topology["nodes"].append(new)
+        rehearsal.topology |= {"rollout": {"timeout": 15}, "waivers": [waiver]}
+        rehearsal.save()
+        rehearsal.patch("node/new/90-kubelet.yaml", document("KubeletConfig", extraArgs={"no-such-flag": "x"}))
+        rehearsal.cli("up", "--yes", fails=True)
+
+        rehearsal.power(dead["name"], "off")
+        dead["retire"] = True
+        rehearsal.save()
+        for _ in range(2):
+            output = " ".join(rehearsal.cli("up", "--yes", fails=True).split())
+            error = output.partition("error: ")[2]
+            assert "new: it has not passed its health gate since its last change; fix the cause or set `retire" in error
+            assert rehearsal.machines_with("deleted") == [dead["name"]]
+
+        new["retire"] = True
+        del rehearsal.topology["waivers"]
+        rehearsal.save()
+        (rehearsal.project / "patches/node/new/90-kubelet.yaml").unlink()
+        rehearsal.cli("up", "--yes")
 
 
 def test_only_control_plane_is_restored_to_an_empty_disk(rehearsal: Rehearsal, tmp_path) -> None:

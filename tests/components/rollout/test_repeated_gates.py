@@ -15,6 +15,8 @@ from talos_stacks.deployed.update_record import UpdateRecord
 from talos_stacks.health import etcd_alarms
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.inspection.effects import Inspection
+from talos_stacks.lifecycle.inspection.fault import Fault
 from talos_stacks.lifecycle.node.annotations import (
     ANNOTATION,
     CORDON,
@@ -25,6 +27,7 @@ from talos_stacks.lifecycle.node.annotations import (
     command_annotation,
 )
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+from talos_stacks.lifecycle.rollout import effects
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.rollout.steps import StepKind
@@ -385,14 +388,14 @@ async def test_repetition_repeats_the_soak_of_the_last_node(stack):
     assert SOAK not in memory.kubernetes.annotations("w1")
 
 
-async def test_repetition_fails_while_the_config_has_not_taken_effect(stack):
+async def test_repetition_fails_while_the_config_has_not_taken_effect(stack, monkeypatch):
     memory = stack.deploy()
-    stack.start_update("machine: {nodeLabels: {example.net/pool: web}}")  # No kubelet in memory sets a label.
-    with pytest.raises(NotReady, match="take effect"):
-        await stack.apply_config("w1")
+    memory.kubernetes.annotations("w1")[UNVERIFIED] = "true"
+    inspect = AsyncMock(return_value=Inspection({"volumes": [Fault("volume u-local", "it has failed", "")]}, {}))
+    monkeypatch.setattr(effects, "inspect_node", inspect)
     with pytest.raises(pulumi.RunError, match="take effect"):
         await repeat(stack)
-    memory.workloads.label("w1", **{"example.net/pool": "web"})
+    inspect.return_value = Inspection({}, {})
     await repeat(stack)
     assert not is_unverified(memory)
 

@@ -24,9 +24,10 @@ from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.deployed.update import new_log, run_update
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.health.polling import assume
+from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.flags import flag_values, without_flag
@@ -157,6 +158,7 @@ def _find_open_records(stack: StackFile) -> list[OpenRecord]:
     deployed = StackState(stack).decrypt_if_possible() if stack.has_cluster else None
     if deployed is None or not can_reach_nodes(stack, topology := load_topology(stack)):
         return []
-    consequence = "no node was checked for unfinished work"
-    records = assume(find_open_records(deployed, topology), [], print_progress, consequence)
-    return [record for record in records if not record.is_held]
+    records = find_open_records(deployed, topology)
+    if isinstance(records, Unknown):
+        raise CliError(f"cannot check the nodes for unfinished work: {records.seen}; to wait for Kubernetes, add --yes")
+    return [record for record in combine_per_node(records) if not record.is_held]
