@@ -97,7 +97,7 @@ def test_preview_of_a_pull_request_opens_no_port_but_that_of_a_plan_does(options
     assert cloud.seen == [ports]
 
 
-@pytest.mark.parametrize(("end", "seen"), [("stopped", [ALL_PORTS] * 3), ("finished", [set(), ALL_PORTS])])
+@pytest.mark.parametrize(("end", "seen"), [("stopped", [ALL_PORTS] * 3), ("finished", [ALL_PORTS] * 2)])
 def test_up_asks_the_nodes_before_its_question(end, seen, cloud, run, monkeypatch):
     def summarize(stack, *arguments, **options):
         cloud.seen.append(asyncio.run(cloud.reachable()))

@@ -32,6 +32,7 @@ from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
+from talos_stacks.program_report.model import FoundConfig, FoundTalos, FoundWork
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
@@ -279,6 +280,19 @@ def test_changed_talos_access_is_listed_by_group(op: str, groups: dict[str, list
     summary = Preview.of("lab", PulumiPreview((step,), (), ()))
     assert summary.has_changes and json_format.to_json(summary)["talosAccess"] == rows
     assert rows[0] in "\n".join(lines(summary))
+
+
+def test_upgrade_that_undoes_drift_starts_from_what_the_node_runs():
+    release = {"version": "v1.14.9", "schematic": "a" * 64}
+    kubernetes = {"version": "v1.34.3", "nodes": [{"node": "w1", "images": {"kubelet": "kubelet:v1.34.3"}}]}
+    steps = (
+        PreviewStep("update", "talos-lifecycle", "Release", "w1", ("repeat",), release, release),
+        PreviewStep("update", "talos-lifecycle", "Kubernetes", "kubernetes", ("repeat",), kubernetes, kubernetes),
+    )
+    config = FoundConfig("digest", {}, {"kubelet": "kubelet:v1.34.2"})
+    found = FoundWork(talos={"w1": FoundTalos("v1.14.9", "b" * 64)}, configs={"w1": config})
+    text = "\n".join(lines(Preview.of("lab", PulumiPreview(steps, (), (), report=ProgramReport(found=found)))))
+    assert "v1.14.9 (bbbbbbbb) -> v1.14.9 (aaaaaaaa): w1" in text and "kubelet:v1.34.2 -> kubelet:v1.34.3: w1" in text
 
 
 def test_every_format_shows_the_values_of_a_vm_that_has_a_step():

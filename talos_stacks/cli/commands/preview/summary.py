@@ -9,6 +9,7 @@ from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.program_report import ProgramReport
 from talos_stacks.program_report.machines import MachineChange
+from talos_stacks.program_report.model import FoundWork
 from talos_stacks.pulumi_cli.erasure.erasures import Erasure, descriptions_of
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
@@ -80,18 +81,19 @@ class Preview:
         # The kubeconfig is the last step of the first update, and the only one that is left after a failed health gate.
         last_steps = [step for step in digest.steps if step.kind == _KUBECONFIG and step.op == "create" and not applies]
         other_steps = [step for step in digest.steps if step.package not in tokens.NODE_PACKAGES]
+        found = digest.report.found
         return cls(
             stack,
             digest.errors,
             digest.warnings,
             _merge_version_changes(
-                _talos_row(step) for step in digest.steps if step.kind == _RELEASE and step.op == "update"
+                _talos_row(step, found) for step in digest.steps if step.kind == _RELEASE and step.op == "update"
             ),
             _merge_version_changes(
                 row
                 for step in digest.steps
                 if step.kind == _KUBERNETES and step.op == "update"
-                for row in _kubernetes_rows(step)
+                for row in _kubernetes_rows(step, found)
             ),
             tuple(step.name for step in applies if step.op == "create"),
             tuple(step.name for step in applies if step.op == "replace"),
@@ -218,9 +220,11 @@ def _merge_version_changes(changes: Iterable[tuple[str, str, str]]) -> tuple[Ver
     return tuple(VersionChange(*versions, tuple(sorted(filter(None, names)))) for versions, names in rows.items())
 
 
-def _talos_row(step: PreviewStep) -> tuple[str, str, str]:
+def _talos_row(step: PreviewStep, found: FoundWork) -> tuple[str, str, str]:
     """Return a Release step's old and new version, each with a short schematic id, and its node."""
     old, new = (f"{side['version']} ({str(side['schematic'])[:8] or 'no schematic'})" for side in (step.old, step.new))
+    if old == new and (running := found.talos.get(step.name)):  # Only the node has something else.
+        old = f"{running.version} ({running.schematic[:8] or 'no schematic'})"
     return old, new, step.name
 
 
@@ -236,12 +240,14 @@ def _access_rows(step: PreviewStep) -> list[str]:
     ] or ["the objects that `talos-stacks login` reads are brought up to date"]
 
 
-def _kubernetes_rows(step: PreviewStep) -> Iterator[tuple[str, str, str]]:
+def _kubernetes_rows(step: PreviewStep, found: FoundWork) -> Iterator[tuple[str, str, str]]:
     """Yield the cluster-wide version change if there is one, or else each node's old and new component images."""
     if step.old["version"] != step.new["version"]:
         yield step.old["version"], step.new["version"], ""
         return
     before = {entry["node"]: entry["images"] for entry in step.old["nodes"]}
+    for name in before.keys() & found.configs.keys():
+        before[name] = {**before[name], **found.configs[name].other_images}
     for entry in (entry for entry in step.new["nodes"] if not entry.get("hold")):
         for component, image in entry["images"].items():
             yield before.get(entry["node"], entry["images"])[component], image, entry["node"]
