@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.lease_reader import LeaseReader
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
-from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
@@ -70,7 +70,7 @@ class AddressMoves:
         """``replaced`` names the nodes that the update removes and joins again. No move waits for them."""
         self._replaced = replaced
         self._soaked_roles: set[str] = set()
-        self._recovery: RecoveryGate | None = None  # one for all moves, so that it sees a workload that fails late
+        self._node_gates: NodeGates | None = None  # the same for all moves, so that they see a workload that fails late
         self._topology, self._state, self._configs = topology, state, configs
         self._credentials, self._machines = credentials, machines
         self._wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
@@ -88,8 +88,8 @@ class AddressMoves:
             await self._open_firewalls(moves)
             for move in await self._in_order(moves):
                 await self._move(move, [other for other in moves if other != move and not self._has_started(other)])
-            if self._recovery:
-                await self._recovery.confirm()
+            if self._node_gates:
+                await self._node_gates.recovery.confirm()
         except (OperationError, NotReady, TalosError, KubernetesError, pulumi.RunError) as error:
             lines = [str(error)]
             if started := [move.node.name for move in moves if self._has_started(move)]:
@@ -113,7 +113,7 @@ class AddressMoves:
         location = await self._locate(move)
         gates = self._gates()
         runner = gates.runner
-        self._recovery = await gates.probe.recovery()
+        self._node_gates = await gates.probe.gates()
 
         async def take_down(operation: NodeOperation) -> None:
             await self._take_down(move, steps)
@@ -175,7 +175,7 @@ class AddressMoves:
         )
         held = [node.name for node in topology.held]
         probe = HealthProbe(
-            current, exempt, self._get_credentials, self._wait_options, held=held, recovery=self._recovery
+            current, exempt, self._get_credentials, self._wait_options, held=held, gates=self._node_gates
         )
         return Gates(context, probe)
 

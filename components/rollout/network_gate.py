@@ -69,12 +69,12 @@ class NetworkGate(RolloutPart):
         if recorded and _changes(recorded, config):
             self._untried.add(node.name)
             if node.is_controlplane:  # Its own kubelet needs no network to reach its API server.
-                await (await self._probe.leases()).record_dependents(node, self._topology.workers)
+                await (await self._probe.gates()).leases.record_dependents(node, self._topology.workers)
 
     async def try_change(self, node: Node, config: str, *, has_cluster: bool = True) -> None:
         """Try a config that changes the network of a recorded node, and keep it if it works. Raises RunError."""
         await self.expect_untried(node, config)
-        recorded, leases = self._running.pop(node.name, ""), await self._probe.leases()
+        recorded, leases = self._running.pop(node.name, ""), (await self._probe.gates()).leases
         if not self._needs_trial(node, recorded, config):
             return
         running = await self._probe.wait_for_config(node)  # The node may have rebooted into the config meanwhile.
@@ -157,7 +157,7 @@ class NetworkGate(RolloutPart):
 
     async def _wait_for_effects(self, node: Node, seconds: float) -> None:
         """The Lease comes first, so that its wait ends before the revert lets the kubelet renew it."""
-        await (await self._probe.leases()).wait(node, timeout=seconds)
+        await (await self._probe.gates()).leases.wait(node, timeout=seconds)
         await self._effects.wait(node, timeout=seconds)
 
     def _describe_causes(self, node: Node, running: str, config: str) -> list[str]:

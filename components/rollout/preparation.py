@@ -78,7 +78,7 @@ class Preparation(RolloutPart):
         if is_partial_update(pulumi.get_stack()) and node.name in self._state.ahead.rollbacks:
             await self._repair.run([node], ())
         await self._installers_can_be_pulled()
-        await self._gates.probe.leases()  # Renewals count from now on, so the first node's can come during the pull.
+        await self._gates.probe.gates()  # Renewals count from now on, so the first node's can come during the pull.
         interrupted = await self._preflight.run()
         if not self._has_started_upgrades:
             self._has_started_upgrades = True

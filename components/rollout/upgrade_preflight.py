@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -18,6 +19,9 @@ from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
 from .prepull import pull_installers
 
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.node.open_records import OpenRecords
+
 
 class UpgradePreflight(RolloutPart):
     """Runs once per update, before the first node is upgraded. A failure stops the update before any node changes."""
@@ -25,7 +29,7 @@ class UpgradePreflight(RolloutPart):
     def __init__(self, context: RolloutContext) -> None:
         super().__init__(context)
         self._result = Once(self._run)
-        self._interrupted = Once(self._find_interrupted)
+        self._records = Once(self._read_records)
 
     async def run(self) -> list[str]:
         """Run the preflight, and return the nodes with an interrupted upgrade.
@@ -36,16 +40,17 @@ class UpgradePreflight(RolloutPart):
 
     async def interrupted(self) -> list[str]:
         """Return the nodes with an interrupted upgrade, without running the preflight."""
-        return await self._interrupted()
+        from talos_stacks.lifecycle.node.open_records import Work  # not needed in a preview
 
-    async def _find_interrupted(self) -> list[str]:
-        from talos_stacks.lifecycle.node.open_records import Work, read_open_records  # not needed in a preview
+        return sorted((await self._records()).names_with(Work.UPGRADE, Work.DRAIN))
+
+    async def _read_records(self) -> "OpenRecords":
+        """Without an answer, nodes only lose their head start, and the end of the update looks again."""
+        from talos_stacks.lifecycle.node.open_records import OpenRecords, read_open_records
 
         nodes = (*self._topology.nodes, *self._topology.retiring)
         records = await read_open_records(nodes, self._topology.controlplanes, await self._credentials())
-        if isinstance(records, Unknown):  # They only lose their head start, and the end of the update looks again.
-            return []
-        return [node.name for node in nodes if node.name in records.names_with(Work.UPGRADE, Work.DRAIN)]
+        return OpenRecords.of((), ()) if isinstance(records, Unknown) else records
 
     async def _run(self) -> list[str]:
         topology, credentials = self._topology, await self._credentials()
@@ -55,14 +60,11 @@ class UpgradePreflight(RolloutPart):
             return []
         control_planes = [node for node in outdated if node.is_controlplane]
         await self._wait_until_one_can_reboot(control_planes, credentials)
-        interrupted = await self.interrupted()
-        if interrupted:  # The pods evicted from these nodes may have used up the budgets.
-            pulumi.log.info("an earlier update left a Node cordoned, so only the drains check disruption budgets")
-        else:
+        if not (await self._records()).records:  # Earlier damage may have used up the budgets. Each drain checks them.
             await self._wait_for_disruption_budgets([NodeRef.of(node) for node in outdated], credentials)
         if control_planes:
             await back_up_etcd(topology, topology.controlplanes, credentials, self._wait_options, before="upgrade")
-        return interrupted
+        return await self.interrupted()
 
     async def _wait_until_one_can_reboot(self, nodes: Sequence[Node], credentials: Credentials) -> None:
         """Wait until any of the control planes passes the quorum check. Each is checked again before its reboot."""

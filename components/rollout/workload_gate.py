@@ -41,11 +41,11 @@ class WorkloadGate(RolloutPart):
             await self._warn_about_erased_disks()
         try:
             if self._state.has_cluster(self._topology):
-                recovery = await self._probe.recovery()
+                recovery = (await self._probe.gates()).recovery
                 members = {*self._held, *(node.name for node in self._topology.nodes)}
                 # A retirement follows this wait, and may be what repairs the damage of an earlier update.
                 will_retire = any(node.name in self._state.memberships for node in self._topology.retiring)
-                await recovery.finish(recovery.changed if will_retire else recovery.changed | members, members)
+                await recovery.finish(recovery.changed if will_retire else None, members)
             if self._replaced and not await self._probe.find_unhealthy(self._topology.nodes):
                 async with self._machine_node(self._replaced[-1]) as machine_node:
                     await machine_node.wait_for_workload()

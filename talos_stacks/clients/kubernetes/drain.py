@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Set
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
@@ -13,10 +13,12 @@ from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.controllers import controllers_of
 from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, LastPods
 from talos_stacks.clients.kubernetes.nodes import nodes
+from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import tolerates
-from talos_stacks.clients.kubernetes.pods import is_active, is_finished, pods_on
+from talos_stacks.clients.kubernetes.pods import is_active, is_finished, is_ready, pods_on
 from talos_stacks.findings import join_names, plural
 
+FindWorkloads = Callable[[], Awaitable[Set[Reference]]]
 _MIRROR = "kubernetes.io/config.mirror"
 _CORDON_TAINT = "node.kubernetes.io/unschedulable"
 _REPEAT_INTERVAL = 30.0
@@ -110,6 +112,7 @@ async def drain(
     report: Callable[[str], None] = lambda _: None,
     pause: float = _POLL_INTERVAL,
     guard: DrainGuard = NO_GUARD,
+    find_damaged: FindWorkloads | None = None,
 ) -> None:
     """Evict the pods of a cordoned Node and wait until they are gone. Times are in seconds. Raises DrainError.
 
@@ -117,13 +120,15 @@ async def drain(
     An eviction that a budget, a webhook or a busy API server rejects is retried until the timeout.
     The last ready pod of a workload waits for a replacement, and that time does not count.
     Raises ReplacementError if that replacement fails on a Node that the ``guard`` names.
+    An unready pod of a damaged workload stays if its eviction is rejected. A budget that is used up protects even such
+    a pod (pkg/registry/core/pod/storage/eviction.go), so the damage would block its own repair.
     """
     clock = asyncio.get_running_loop().time
     start, last_line, targets = clock(), "", _Targets()
     reported = counted_from = start
     last_pods = LastPods(client, node, timeout, report, guard)
     while True:
-        remaining = await _evict_all(client, node, targets, last_pods)
+        remaining = await _evict_all(client, node, targets, last_pods, find_damaged)
         if last_pods.is_waiting:
             counted_from = clock()
         if not remaining:
@@ -149,7 +154,9 @@ async def has_workload_pods(client: Client, node: str) -> bool:
     return any(pod["metadata"]["namespace"] != "kube-system" for pod in await pods_to_evict(client, node))
 
 
-async def _evict_all(client: Client, node: str, targets: _Targets, last_pods: LastPods) -> dict[str, str]:
+async def _evict_all(
+    client: Client, node: str, targets: _Targets, last_pods: LastPods, find_damaged: FindWorkloads | None
+) -> dict[str, str]:
     """Request the evictions once. Return the remaining pods, each with the reason why it is still there."""
     try:
         listed = await pods_to_evict(client, node)
@@ -163,7 +170,16 @@ async def _evict_all(client: Client, node: str, targets: _Targets, last_pods: La
         return spared.get(pod.uid) or await _evict(client, pod)
 
     results = await asyncio.gather(*map(evict, pods))
-    return {str(pod): reason for pod, reason in zip(pods, results, strict=True) if reason}
+    remaining = {pod.uid: reason for pod, reason in zip(pods, results, strict=True) if reason}
+    rejected = {uid for uid, reason in remaining.items() if reason != _TERMINATING}
+    unready = [item for item in listed if item["metadata"].get("uid") in rejected and not is_ready(item)]
+    if unready and find_damaged:
+        with contextlib.suppress(KubernetesError):
+            damaged = await find_damaged()
+            for item in unready:
+                if not damaged.isdisjoint(controllers_of(item)):
+                    del remaining[item["metadata"]["uid"]]
+    return {str(pod): remaining[pod.uid] for pod in pods if pod.uid in remaining}
 
 
 def is_unmanaged(pod: Mapping[str, Any]) -> bool:

@@ -35,14 +35,16 @@ class Baseline:
     """A controller before a change, and the number of its ready pods that have to come back.
 
     ``selector`` finds the pods of an operator's kind. Without ``has_count``, the controller does not say how many pods
-    it wants, so only its pods show that. ``revision`` is None until the workload has come back.
+    it wants, so only its pods show that. ``has_returned`` says that it has come back once.
     """
 
     controller: Reference
     ready: int = 1
     has_count: bool = True
     selector: str = ""
-    revision: str | None = None
+    has_returned: bool = False
+    on_node: int = 1
+    """How many of the pods were on the node."""
 
     @property
     def is_per_node(self) -> bool:
@@ -120,7 +122,8 @@ class _BaselineReader:
         update = await read_update(self._controllers, controller)
         if update and update.is_moving:  # Its new pods would otherwise make up for those that the change breaks.
             ready = min(controller.size, ready + sum("nodeName" in pod["spec"] for pod in update.missing))
-        return Baseline(reference, max(ready, len(pods)) - lost, controller.wanted is not None, selector)
+        has_count, on_node = controller.wanted is not None, len(pods) - lost
+        return Baseline(reference, max(ready - lost, on_node), has_count, selector, on_node=on_node)
 
     async def _read_controller(self, reference: Reference) -> Controller | None:
         """An operator's kind can be unreadable while its pods work, as when its conversion webhook is down."""

@@ -35,7 +35,6 @@ from talos_stacks.utilities.once import Once
 
 _MAX_MESSAGE = 200  # characters
 _MAX_SEARCHED = 250  # pods
-_RETURNED = "returned"
 
 
 @dataclass(frozen=True)
@@ -151,7 +150,7 @@ class ShortfallSearch:
             ready = min(ready, counted.reported_available)
         needed = min(baseline.ready, len(count.pods)) if counted.wanted is None else counted.needed(baseline.ready)
         if ready >= needed or await self._is_short_by_update(baseline, counted):
-            self.returned.append(replace(baseline, revision=_RETURNED))
+            self.returned.append(replace(baseline, has_returned=True))
             return None
         if not unready and not count.is_complete:
             culprit = await self._search_unready_pod(counted, counted.selector or baseline.selector)
@@ -164,7 +163,7 @@ class ShortfallSearch:
         update = await read_update(self._controllers, controller, partial(self._doubt, controller))
         if update is None or not update.is_to_blame:
             return False
-        return baseline.revision is not None or update.clears(self._names, self._changed.node)
+        return baseline.has_returned or update.clears(self._names, self._changed.node)
 
     async def _read_controller(self, baseline: Baseline) -> Controller | None:
         """A static pod has no controller. One that states no count is judged by its pods, even if it is unreadable."""
@@ -197,8 +196,8 @@ class ShortfallSearch:
             return None
         pods = [pod for pod in local if node and pod["spec"]["nodeName"] == node.name]
         has_pod = any([await is_counted(pod, partial(self._doubt, controller)) for pod in pods])
-        if has_pod or (baseline.revision is not None and await self._is_short_by_update(baseline, controller)):
-            self.returned.append(replace(baseline, selector=controller.selector, revision=_RETURNED))
+        if has_pod or (baseline.has_returned and await self._is_short_by_update(baseline, controller)):
+            self.returned.append(replace(baseline, selector=controller.selector, has_returned=True))
             return None
         if baseline.controller.kind == "Pod":
             return Shortfall(baseline, f"static {baseline.controller} to be ready", "it is not", pods) if pods else None

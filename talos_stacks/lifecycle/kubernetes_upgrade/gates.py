@@ -10,11 +10,8 @@ from talos_stacks.health import vip
 from talos_stacks.health.conditions import KUBELET as KUBELET_HEALTHY
 from talos_stacks.health.conditions import RUNS_KUBERNETES, Unmet, first_unmet
 from talos_stacks.health.polling import WaitOptions, wait
-from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.lease_gate import LeaseGate
-from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machineconfig.impact import effect_of_image
 from talos_stacks.releases.versions import KUBELET_VARIANTS, read_version
@@ -24,17 +21,11 @@ class Gates:
     """Checks a node through the Talos API and through a ready API server. Client errors propagate."""
 
     def __init__(
-        self,
-        control_planes: Sequence[NodeImages],
-        client_pool: ClientPool,
-        wait_options: WaitOptions,
-        check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
+        self, control_planes: Sequence[NodeImages], client_pool: ClientPool, wait_options: WaitOptions
     ) -> None:
         self._machines = [member.machine for member in control_planes]
         self._client_pool = client_pool
         self._wait_options = wait_options
-        self.leases = LeaseGate(self._machines, client_pool.credentials, wait_options)
-        self.recovery = RecoveryGate(self._machines, client_pool.credentials, wait_options, check)
 
     async def wait_for_other_api_servers(self, member: NodeImages) -> None:
         """Wait until all other API servers are ready, because this one may restart. Raises NotReady."""

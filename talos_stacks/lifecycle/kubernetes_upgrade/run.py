@@ -29,8 +29,9 @@ from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
+from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
-from talos_stacks.lifecycle.node.recovery_gate import Change
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.soak import Soak
@@ -84,13 +85,16 @@ class _Upgrade:
             return
         members = [config.member for config in configs]
         control_planes = [member for member in members if member.is_control_plane]
-        gates = Gates(control_planes, self._client_pool, self._wait_options, self._kubernetes.health_checks.workloads)
+        gates = Gates(control_planes, self._client_pool, self._wait_options)
+        held = [member.machine.name for member in self._kubernetes.in_order if member.is_held]
+        machines, check = [member.machine for member in control_planes], self._kubernetes.health_checks.workloads
+        node_gates = NodeGates(machines, self._client_pool.credentials, self._wait_options, check, held)
         if outdated:
             checks = Preflight(self._kubernetes.version, members, self._client_pool, self._wait_options)
             await checks.run({config.member.machine.name: config.text for config in configs})
             await self._pull(outdated)
         await self._upgrade_control_planes([config for config in configs if config.member.is_control_plane], gates)
-        await self._upgrade_kubelets(configs, gates)
+        await self._upgrade_kubelets(configs, gates, node_gates)
 
     async def _upgrade_control_planes(self, configs: Sequence[NodeConfig], gates: Gates) -> None:
         """Soak the first API server that changes, and one whose soak an earlier update did not see pass."""
@@ -102,7 +106,7 @@ class _Upgrade:
                 async with self._soaked(config.member, is_due=is_due):
                     await self._change(config.member, component, gates)
 
-    async def _upgrade_kubelets(self, configs: Sequence[NodeConfig], gates: Gates) -> None:
+    async def _upgrade_kubelets(self, configs: Sequence[NodeConfig], gates: Gates, node_gates: NodeGates) -> None:
         """First wait for the kubelets that an interrupted update has changed, and repeat their soaks."""
         outdated = {config.member.machine.name: config for config in configs if KUBELET in config.outdated_components}
         unfinished = await self._find_unfinished_soaks(configs)
@@ -112,26 +116,22 @@ class _Upgrade:
             async with self._soaked(config.member, is_due=is_first or config.member.machine.name in unfinished):
                 machine = config.member.machine
                 if machine.name in outdated:
-                    change = Change.live("the kubelet's version", is_control_plane=config.member.is_control_plane)
-                    await gates.recovery.wait_for_damaged(machine, change)
-                    await gates.leases.record(machine)
-                    await gates.recovery.record(machine, change, is_repair=not gates.leases.is_required(machine))
+                    await node_gates.before(machine, Change.live("the kubelet's version"))
                 await self._change(config.member, KUBELET, gates)
-                await gates.leases.wait(machine, has_restarted=True)
-                await gates.recovery.wait(machine)
+                await node_gates.after(machine)
 
         await all_of(upgrade(config) for config in configs if config.member.machine.name not in outdated)
         upgraded = [config.member.machine for config in configs if config.member.machine.name not in outdated]
-        await gates.leases.wait_for_unverified(upgraded)
-        damaged = await gates.recovery.find_damaged() & outdated.keys()  # first, because this may be their repair
-        groups = (damaged & gates.recovery.stuck, damaged - gates.recovery.stuck, outdated.keys() - damaged)
+        await node_gates.leases.wait_for_unverified(upgraded)
+        stuck, damaged = await node_gates.recovery.find_repair_order()
+        groups = (outdated.keys() & stuck, outdated.keys() & damaged, outdated.keys() - stuck - damaged)
         batches = [batch for group in groups for batch in self._order.batches(group)]
         for index, batch in enumerate(batches):
             if is_pause_requested(self._client_pool.credentials):  # A kubelet may be older than the API servers.
                 left = [name for later in batches[index:] for name in later.nodes]
                 raise TimeLimitReached(left, kubernetes=self._kubernetes.version)
             await all_of(upgrade(outdated[name], is_first=bool(batch.soak)) for name in batch.nodes)
-        await gates.recovery.confirm()
+        await node_gates.recovery.confirm()
 
     async def _find_unfinished_soaks(self, configs: Sequence[NodeConfig]) -> set[str]:
         machines = (config.member.machine for config in configs)

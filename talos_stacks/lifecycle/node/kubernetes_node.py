@@ -46,7 +46,7 @@ from talos_stacks.lifecycle.node.annotations import (
     Marker,
     marker_in,
 )
-from talos_stacks.lifecycle.node.recovery_record import records_on
+from talos_stacks.lifecycle.node.recovery_record import find_listed_workloads, records_on
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.program_report import ProgramReport, send
 
@@ -267,7 +267,8 @@ class MachineNode:
             return
         for _ in range(_DRAINS):
             timeout, report = self._task.drain_timeout, self._wait_options.report
-            await drain(client, node.name, timeout=timeout, report=report, guard=self._guard_in(node))
+            guard, listed = self._guard_in(node), partial(find_listed_workloads, client)
+            await drain(client, node.name, timeout=timeout, report=report, guard=guard, find_damaged=listed)
             await self._leave_load_balancers(node)
             await self._wait_for_detach(client, node.name)
             client, node = await self._with_retries(cordon)

@@ -34,18 +34,12 @@ class LeaseGate:
     """The Lease checks of one operation. Call `record` before a node's change, and `wait` once it has settled."""
 
     def __init__(
-        self,
-        control_planes: Sequence[Addressable],
-        credentials: Credentials,
-        wait_options: WaitOptions,
-        *,
-        started: float | None = None,
+        self, control_planes: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
     ) -> None:
-        """``started`` is the monotonic time of the operation's start. A later renewal proves that a node works."""
         self._control_planes = tuple(map(NodeRef.of, control_planes))
         self._credentials = credentials
         self._wait_options = replace(wait_options, shared_pool=None)
-        self._started = time.monotonic() if started is None else started
+        self._started = time.monotonic()  # A later renewal proves that a node works.
         self._required: dict[str, list[Addressable]] = {}  # the nodes that must renew after each node's change
         self._node_names: dict[str, str] = {}  # from before the change, which may rename the node
         self._stale: dict[str, float] = {}  # the last renewal of each node that was watched in vain

@@ -39,11 +39,12 @@ from talos_stacks.lifecycle.node.annotations import (
     marker_in,
     recorded_disks_in,
 )
+from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.losses import find_kept_mounts
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
-from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
 from talos_stacks.program_report import ProgramReport, send
 
@@ -105,8 +106,7 @@ class NodeOutage:
         self._holds_quorum_lock = holds_quorum_lock
         self._has_checked_workload = False
         self._successor = successor
-        check = task.health_checks.workloads
-        self._recovery = RecoveryGate(task.control_planes, client_pool.credentials, wait_options, check)
+        self.gates = NodeGates(task.control_planes, client_pool.credentials, wait_options, task.health_checks.workloads)
 
     async def take_down(self, disruption: Disruption, action: Action, until: Action | None = None) -> None:
         """Take every precaution, and run the action.
@@ -204,7 +204,7 @@ class NodeOutage:
 
     async def wait_for_erased_workloads(self) -> None:
         """Wait for the workloads that an erasure has evicted, once the node or its successor can take them."""
-        await self._recovery.finish([self._machine.name])
+        await self.gates.recovery.finish([self._machine.name])
 
     async def _prepare(self, disruption: Disruption) -> None:
         await require_identity(self._client_pool, self._machine)  # before the drain, which finds the Node by address
@@ -233,7 +233,7 @@ class NodeOutage:
             return
         if is_ready and disruption is not Disruption.REJOIN:  # The others may be repairs.
             await self.node.require_controllers()
-        if disruption in _ERASURES and not self._recovery.is_required(self._machine):
+        if disruption in _ERASURES and not self.gates.recovery.is_required(self._machine):
             await self._note_workloads(disruption)
         await self.node.drain()
         if disruption in _ERASURES:
@@ -251,15 +251,11 @@ class NodeOutage:
     async def _note_workloads(self, disruption: Disruption) -> None:
         is_removal = disruption in _REMOVALS
         keeps_name = not is_removal or (self._successor and self._successor.name == self._machine.name)
-        change = Change(
-            is_control_plane=self._task.is_control_plane,
-            loss=Loss.LOCAL_DATA if keeps_name else Loss.NODE,
-            deletes_node=is_removal,
-            successor=self._successor,
-        )
+        loss = Loss.LOCAL_DATA if keeps_name else Loss.NODE
+        change = Change(loss=loss, deletes_node=is_removal, successor=self._successor)
         if disruption is not Disruption.REJOIN:  # The repair of etcd waits for no application.
-            await self._recovery.wait_for_damaged(self._machine, change)
-        await self._recovery.record(self._machine, change)
+            await self.gates.wait_for_turn(self._machine, change)
+        await self.gates.recovery.record(self._machine, change)
 
     async def _is_machine_ready(self) -> bool:
         """A machine that stays silent counts as unready, because its change may be its repair."""

@@ -1,52 +1,43 @@
-"""The gate that keeps the three promises of the workload check.
+"""The waits of the workload check: for a node's turn, for its workloads after its change, and for all at the end."""
 
-1. When an operation succeeds, every workload that had a pod on a changed node is still back.
-2. While a workload is missing pods, no healthy node goes down that the rollout has not already changed.
-3. A revert goes through, and starts with the nodes on which pods are stuck.
-
-A Node has an annotation with its workloads from before its change until they are back, and again if they fail later.
-Pulumi records a change even if its gate fails or is killed, so only the annotation tells the next run about the damage.
-"""
-
+import asyncio
 import contextlib
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections import Counter
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import cache, partial
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
-from talos_stacks.clients.kubernetes.drain import pods_to_evict
+from talos_stacks.clients.kubernetes.controllers import controllers_of
+from talos_stacks.clients.kubernetes.drain import is_evictable
+from talos_stacks.clients.kubernetes.pods import is_serving, pods_on
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.pool import Addressable, has_talos
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.findings import join_names
 from talos_stacks.health import etcd_alarms
-from talos_stacks.health.polling import WaitOptions, assume, label, retry_unknown, warn
+from talos_stacks.health.polling import BRIEF_OUTAGE, WaitOptions, label, poll_until, warn
 from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
-from talos_stacks.health.unmet import Unknown, Unmet
+from talos_stacks.health.unmet import Unmet
 from talos_stacks.health.workload.baseline import read_baselines
 from talos_stacks.health.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
-from talos_stacks.lifecycle.node.damage import Damage, Watch
-from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.node.decision import Candidate, Change, Missing, find_obstacle, find_repair_order
+from talos_stacks.lifecycle.node.kubernetes_node import WORKLOAD_BACKOFF, describe_absent_nodes, poll_api
+from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS
-from talos_stacks.lifecycle.node.open_records import describe_removal
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord
-from talos_stacks.lifecycle.node.recovery_rules import Change
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
+from talos_stacks.lifecycle.node.workload_list import WorkloadList
 
-__all__ = ["Change", "RecoveryGate"]
 _MANUAL = f"{GUIDE}#if-an-application-does-not-come-back"
-_IF_SLOW = "if it is only slow to start, raise `rollout.workloadCheck.timeout`"
-_SKIP_HINT = f"to skip the check once, set {SKIP}=1 ({_MANUAL})"
+_SHARED_LOOK_SECONDS = 1.0
+"""How long the nodes that wait share one look. It never lets a node go."""
 
 
 class RecoveryGate:
-    """The workload checks of one operation. Waits raise NotReady, and `record` also raises OperationError.
-
-    Call `wait_for_damaged` and `record` before a node's change, and `wait`, `postpone` or `abandon` once it is
-    uncordoned. Call `finish` or `confirm` after the last node.
-    """
+    """The workload check of one operation. `NodeGates` has the order of its methods, which raise NotReady."""
 
     def __init__(
         self,
@@ -54,30 +45,33 @@ class RecoveryGate:
         credentials: Credentials,
         wait_options: WaitOptions,
         check: WorkloadCheck,
-        held: Collection[str] = (),
+        leases: LeaseGate,
+        excused: Collection[str],
     ) -> None:
         self._wait_options = replace(wait_options, shared_pool=None)
         self._connect = partial(self._wait_options.client_pool, credentials)
         self._credentials = credentials
         self._excluded = check.excluded_namespaces
-        self._held = held
+        self._leases = leases
+        self._excused = excused
         self._warn_once = cache(partial(warn, wait_options.report))
         self._is_on = check.is_enabled and not is_skipped()
-        self._damage = Damage(tuple(map(NodeRef.of, control_planes)), self._wait_options, check, held)
-        self._changing = self._damage.changing
-        self._history = self._damage.history
-        self._recovering_until = 0.0
+        self._timeout = check.timeout or wait_options.timeout
+        self._list = WorkloadList(tuple(map(NodeRef.of, control_planes)), self._excluded, self._timeout / 2)
+        self._changing = self._list.changing
+        self._history = self._list.history
+        self._has_read = False
+        self._lock = asyncio.Lock()
+        self._requests = self._answered_requests = 0
+        self._last_look: Sequence[Missing] = ()
+        self._shared_until = 0.0
+        self._waiting: list[str] = []
         self.changed: set[str] = set()
         """The nodes that this operation has changed."""
 
-    @property
-    def stuck(self) -> frozenset[str]:
-        """The changed nodes on which missing pods were stuck at the last poll."""
-        return frozenset(name for watch in self._settled_watches() for name in watch.stuck_on)
-
     def follow(self, moved: Addressable) -> None:
         """Use a node's new address from now on."""
-        self._damage.control_planes = with_moved(self._damage.control_planes, NodeRef.of(moved))
+        self._list.control_planes = with_moved(self._list.control_planes, NodeRef.of(moved))
         if record := self._changing.get(moved.name):
             self._changing[moved.name] = replace(record, machine=NodeRef.of(moved))
 
@@ -88,55 +82,60 @@ class RecoveryGate:
     def expect(self, successor: Addressable) -> None:
         """Look for the record of a node that has joined, which its removal has left in another process."""
         self.changed.add(successor.name)
-        self._damage.has_joined = True
-        self._damage.has_read = False
+        self._list.has_joined = True
+        self._has_read = False
 
-    async def knows_damage(self) -> bool:
-        """Return whether any workload is not back since a change; False if Kubernetes is down."""
+    async def find_repair_order(self) -> tuple[frozenset[str], frozenset[str]]:
+        """Return the nodes that go first, and those that go next; none if Kubernetes is down."""
         with contextlib.suppress(*CLIENT_ERRORS):
-            await self._read_records(ONE_TRY)
-        return bool(self._damage.watches)
-
-    async def find_damaged(self) -> frozenset[str]:
-        """Return the changed nodes whose workloads are not back or are stuck on them; none if Kubernetes is down."""
-        await self.knows_damage()
-        return self._damaged_nodes()
-
-    async def review(self, machine: Addressable | None = None) -> None:
-        """Look again at the workloads that have come back, before this node's change or after the last one."""
-        if self._damage.returned:
             async with self._connect() as client_pool:
-                await self._damage.review(client_pool, self._subject(machine), self._wait_options)
+                return find_repair_order(await self._look(client_pool, ONE_TRY))
+        return frozenset(), frozenset()
 
-    async def is_blocked(self, machine: Addressable, change: Change) -> bool:
-        """Return whether the node has to wait for the damage that is known."""
-        with self._unless_etcd_alarm(machine):
-            await self._read_records(self._wait_options, machine)
-        return bool(await self._find_blockers(machine, change))
-
-    async def wait_for_damaged(
-        self, machine: Addressable, change: Change, gives_way: Callable[[], bool] = lambda: False
-    ) -> None:
-        """Wait for the missing workloads, unless this change may be their repair, or until ``gives_way`` says so."""
-
-        async def may_stop() -> bool:
-            return gives_way() or watch not in await self._find_blockers(machine, change)
-
-        await self.review(machine)
-        if not await self.is_blocked(machine, change):
-            return
+    async def must_wait(self, machine: Addressable, change: Change) -> bool:
+        """Return whether a node may not change now. Only a look that begins after this call lets it go."""
         async with self._connect() as client_pool:
-            while not gives_way() and (blockers := await self._find_blockers(machine, change)):
-                watch = blockers[0]
-                control_planes = self._damage.control_planes
-                if change.is_control_plane and await etcd_alarms.active_alarms(client_pool, control_planes):
-                    watch.is_suspended = True  # No pod can start until a control plane's change ends the alarm.
-                else:
-                    hint = partial(_hint_before_node, machine.name, watch)
-                    await self._damage.wait_for(client_pool, watch, hint, may_stop)
+            with self._unless_etcd_alarm(machine):
+                is_shared = time.monotonic() < self._shared_until
+                if is_shared and await self._decide(client_pool, machine, change, self._last_look):
+                    return True
+                missing = () if change.is_repair else await self._look(client_pool, self._wait_options, machine)
+                return await self._decide(client_pool, machine, change, missing) is not None
+        return False
 
-    async def record(self, machine: Addressable, change: Change, *, is_repair: bool = False) -> None:
-        """Note the node's workloads. A repair does not wait for Kubernetes, because it may be what Kubernetes needs."""
+    async def wait_for_turn(
+        self, machine: Addressable, change: Change, interrupt: Callable[[], None] = lambda: None
+    ) -> None:
+        """Wait until `must_wait` is worth asking again. ``interrupt`` is called before each poll, and may raise."""
+        last: Sequence[Missing] = ()
+        obstacle = None
+
+        async def find() -> Missing | None:
+            nonlocal last, obstacle
+            interrupt()
+            is_shared = time.monotonic() < self._shared_until
+            look = self._last_look if is_shared else await self._look(client_pool, self._wait_options, machine)
+            if look != last:  # so that hundreds of nodes do not list their pods at each poll
+                last, obstacle = look, await self._decide(client_pool, machine, change, look)
+            return obstacle
+
+        def report(line: str) -> None:
+            if self._waiting[0] == machine.name:  # The others wait for the same.
+                self._wait_options.report(line)
+
+        self._waiting.append(machine.name)
+        try:
+            async with self._connect() as client_pool:
+                prefix = f"{machine.name} was not changed, because that could spread the damage; "
+                await self._wait_until_none(client_pool, find, prefix, report)
+        finally:
+            self._waiting.remove(machine.name)
+
+    async def record(self, machine: Addressable, change: Change) -> None:
+        """Note the node's workloads. A repair does not wait for Kubernetes, because it may be what Kubernetes needs.
+
+        Also raises OperationError.
+        """
         self._changing.pop(machine.name, None)
         if not self._is_on:
             return
@@ -145,160 +144,182 @@ class RecoveryGate:
 
         async def note(api: Client) -> None:
             if record := await self._read_baseline(api, NodeRef.of(machine), change):
-                self._changing[machine.name] = record  # first, or another node could take the record for a leftover
                 try:
-                    stored = self._history.before_change(self._damage.with_earlier(record))
-                    await nodes.annotate(api, record.holder, {record.key: stored.text})
+                    await self._list.begin(api, record)
                 except KubernetesError:
                     del self._changing[machine.name]
                     raise
-                if record.key != WORKLOADS:  # This record has taken over what the Node's own annotation lists.
-                    self._damage.watches.pop((machine.name, WORKLOADS), None)
 
-        wait_options = ONE_TRY if is_repair else self._wait_options
+        wait_options = ONE_TRY if change.is_repair else self._wait_options
         try:
             with self._unless_etcd_alarm(machine):
-                await self._read_records(wait_options, machine)  # before this node gets its new annotation
                 async with wait_options.client_pool(self._credentials) as client_pool:
-                    await poll_api(client_pool, self._damage.control_planes, NodeRef.of(machine), wait_options, note)
+                    await self._read(client_pool, wait_options, machine)  # before this node gets its new annotation
+                    await poll_api(client_pool, self._list.control_planes, NodeRef.of(machine), wait_options, note)
         except (NotReady, OperationError) as error:
-            if not is_repair:
+            if not change.is_repair:
                 raise
             reason = error.seen if isinstance(error, NotReady) else error.__cause__
             self._warn(machine, f"skipping the workload check, because Kubernetes does not answer: {reason}")
 
     async def wait(self, machine: Addressable, *, repeats: bool = False) -> None:
-        """Wait for the workloads that were ready before this change. With ``repeats``, another call follows.
-
-        Earlier damage may need the repair of several nodes, and so may a pod that the drain has sent to one of them.
-        Only the next node waits for those.
-        """
-        self._complete(machine)
+        """Wait for the workloads that were ready before this change. With ``repeats``, another call follows."""
+        self._history.complete(machine.name)
         if not (record := self._changing.get(machine.name)):
             return
+        key = self._list.add(record)
+        missing: list[Missing] = []
 
-        async def is_left_to_others(*, may_still_start: bool = True) -> bool:
-            return watch.shortfalls is not None and all(
-                self._history.awaits_revert(item) and (item.failing_on == item.nodes or not may_still_start)
-                for item in filter(watch.is_required, watch.shortfalls)
-            )
+        async def find() -> Missing | None:
+            missing[:] = await self._list.observe(client_pool, key)
+            return self._list.find_own(missing)
 
         async with self._connect() as client_pool:
-            watch = await self._damage.watch(client_pool, record)
-            if not await is_left_to_others():
-                self._damage.remember(watch)  # No other node begins meanwhile, or this one might never see all pods.
-                try:
-                    await self._damage.wait_for(client_pool, watch, _hint_after_node, is_left_to_others)
-                except NotReady:
-                    if not await is_left_to_others(may_still_start=False):
-                        await self._damage.settle(client_pool, watch, has_failed=True)
-                        raise
+            try:
+                await self._wait_until_none(client_pool, find)
+            except NotReady:
+                await self._end(client_pool, record, None)
+                raise
             if not repeats:
-                del self._changing[machine.name]
-                await self._damage.settle(client_pool, watch)
+                await self._end(client_pool, record, missing)
 
     async def postpone(self, machine: Addressable) -> None:
         """Leave the wait to the next node, because this one's next step may be what its pods need."""
-        self._complete(machine, has_later_step=True)
-        if record := self._changing.pop(machine.name, None):
-            async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
-                await self._damage.settle(client_pool, await self._damage.watch(client_pool, record))
+        self._history.complete(machine.name, has_later_step=True)
+        await self._end_without_wait(machine.name)
 
     async def abandon(self, machine: Addressable) -> None:
         """Leave records of all that is missing, because the node's change has failed."""
-        async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
-            if record := self._changing.pop(machine.name, None):
-                watch = await self._damage.watch(client_pool, record)
-                if any(self._history.is_on_changed_node(item, machine.name) for item in watch.shortfalls or ()):
-                    watch.record = watch.record.without(record.steps)  # Its drain may have stopped for that pod.
-                await self._damage.settle(client_pool, watch)
-            await self._damage.review_once(client_pool)
+        await self._end_without_wait(machine.name)
+        await self.note_relapses()
 
     async def confirm(self) -> None:
-        """Wait for the workloads that this operation has damaged, if they have failed after they came back."""
-        await self.review()
-        async with self._connect() as client_pool:
-            for watch in self._settled_watches():
-                if watch.is_own and any(baseline.revision is not None for baseline in watch.record.baselines):
-                    await self._damage.wait_for(client_pool, watch, partial(_hint_at_end, watch))
+        """Wait for the workloads that have failed after they came back. Later steps may repair the other damage."""
+        if self._list.returned:
+            await self._wait_for_all(lambda item: item.baseline.has_returned)
 
-    async def finish(self, names: Collection[str], members: Collection[str] | None = None) -> None:
-        """Wait for everything that the named nodes lack, also from an interrupted run.
+    async def finish(self, names: Collection[str] | None = None, members: Collection[str] | None = None) -> None:
+        """Wait for everything that the named nodes lack, also from an earlier run. The default is all nodes.
 
-        ``members`` are the names of all nodes in the stack file, at the end of an update. It then warns about the rest.
-        A dead or held node fails only an update that has changed no node, and a node that is both fails none.
+        ``members`` are the names of all nodes in the stack file. No DaemonSet has to come back to any other.
         """
         if not self._is_on:
             return
-        self._damage.has_read = False
-        if self._damage.has_joined:
-            await self._read_records(self._wait_options, members=members)
-        else:
-            await self._read_records_or_warn(members)
-        await self.review()
-        is_idle = members is not None and not self.changed
+        self._has_read = False
+        briefly = replace(QUICK_PROBE, timeout=min(BRIEF_OUTAGE, self._wait_options.timeout))
+        async with self._connect() as client_pool:
+            try:
+                await self._read(client_pool, self._wait_options if self.changed else briefly)
+            except CLIENT_ERRORS:
+                if self.changed:
+                    raise
+                return  # The last check of the operation reads the annotations too, and fails if it cannot.
+        for name in list(self._changing):  # an erasure, which has no wait of its own
+            self._history.complete(name)
+            await self._end_without_wait(name)
+        for key, record in self._list.records.items():
+            if members is not None and record.machine and record.machine.name not in members:
+                self._list.records[key] = replace(record, machine=None)
+        await self._wait_for_all(lambda item: names is None or not item.record.names.isdisjoint(names))
 
-        async def is_excused() -> bool:
-            is_held = not watch.record.names.isdisjoint(self._held)
-            return (is_held and watch.is_suspended) if is_idle else (is_held or watch.is_suspended)
+    async def _wait_for_all(self, is_due: Callable[[Missing], bool]) -> None:
+        async def find() -> Missing | None:
+            return next(filter(is_due, await self._look(client_pool, self._wait_options)), None)
 
         async with self._connect() as client_pool:
-            for name in self._changing.keys() & set(names):
-                self._history.complete(name)
-                await self._damage.settle(client_pool, await self._damage.watch(client_pool, self._changing.pop(name)))
-            for watch in list(self._damage.watches.values()):
-                if not watch.record.names.isdisjoint(names):
-                    await self._damage.wait_for(client_pool, watch, partial(_hint_at_end, watch), is_excused)
-                if members is not None and watch.unmet:
-                    warn(self._wait_options.report, _describe_damage(watch.record, watch.unmet))
+            await self._wait_until_none(client_pool, find)
 
-    def _complete(self, machine: Addressable, *, has_later_step: bool = False) -> None:
-        self._history.complete(machine.name, has_later_step=has_later_step)
-        if machine.name in self._damaged_nodes():
-            self._recovering_until = time.monotonic() + self._damage.timeout / 2
-
-    def _settled_watches(self) -> list[Watch]:
-        """The pods of a node that is in its own wait may only be starting."""
-        return [watch for watch in self._damage.watches.values() if watch.record.name not in self._changing]
-
-    def _damaged_nodes(self) -> frozenset[str]:
-        return self.stuck.union(*(watch.record.damaged_nodes for watch in self._damage.watches.values()))
-
-    async def _find_blockers(self, machine: Addressable, change: Change) -> list[Watch]:
-        watches = [item for item in self._damage.watches.values() if change.can_spread(item.record)]
-        watches = [watch for watch in watches if not watch.is_suspended]
-        if not watches or machine.name in self._damaged_nodes():
-            return []
-        try:
-            async with self._connect() as client_pool:
-                api = await self._damage.api(client_pool)
-                node = await nodes.node_at(api, str(machine.address), machine.name)
-                pods = await pods_to_evict(api, node.name) if node else []
-        except CLIENT_ERRORS:
-            return watches
-        records = [watch.record for watch in watches]
-        if all(record.name not in self._changing for record in records) and change.frees_stuck_pods(records, pods):
-            return []
-        may_pass = partial(change.may_pass, machine.name, is_recovering=time.monotonic() < self._recovering_until)
-        return [watch for watch in watches if not may_pass(watch.record, pods)]
-
-    async def _read_records(
-        self, wait_options: WaitOptions, machine: Addressable | None = None, members: Collection[str] | None = None
+    async def _wait_until_none(
+        self,
+        client_pool: ClientPool,
+        find: Callable[[], Awaitable[Missing | None]],
+        prefix: str = "",
+        report: Callable[[str], None] | None = None,
     ) -> None:
-        if self._is_on and not self._damage.has_read:
-            async with wait_options.client_pool(self._credentials) as client_pool:
-                await self._damage.read(client_pool, self._subject(machine), wait_options, members)
+        if not (first := await find()):
+            return
+        item = first
 
-    async def _read_records_or_warn(self, members: Collection[str] | None) -> None:
-        async def query() -> Unknown | None:
-            try:
-                await self._read_records(ONE_TRY, members=members)
-            except CLIENT_ERRORS as error:
-                return Unknown.from_error(error)
+        async def probe() -> Unmet | None:
+            nonlocal item
+            await self._leases.find_cut_off(list(self._list.unverified))  # removes the annotation if the kubelet works
+            item = (found := await find()) or item
+            return found.unmet if found else None
+
+        options = replace(self._wait_options, timeout=self._timeout + item.delay, backoff=WORKLOAD_BACKOFF)
+        subject = item.record.machine or NodeRef(item.record.name, "removed")
+        try:
+            await poll_until(subject, probe, replace(options, report=report or options.report))
+        except NotReady as error:
+            seen = error.seen
+            with contextlib.suppress(*CLIENT_ERRORS):
+                seen += await describe_absent_nodes(await self._list.api(client_pool))
+            await self.note_relapses()
+            hint = prefix + _describe_way_out(item)
+            raise NotReady(error.node, error.waiting_for, seen, hint, waited=error.waited) from None
+
+    async def _decide(
+        self, client_pool: ClientPool, machine: Addressable, change: Change, missing: Sequence[Missing]
+    ) -> Missing | None:
+        if not missing:
             return None
+        control_planes = [member.name for member in self._list.control_planes]
+        try:
+            candidate = await self._read_candidate(client_pool, machine, is_member=machine.name in control_planes)
+        except CLIENT_ERRORS:
+            return missing[0]
+        return find_obstacle(change, candidate, missing, control_planes)
 
-        consequence = "cannot check whether the workloads are back after the changes of earlier runs"
-        assume(await retry_unknown(query, self._wait_options), None, self._wait_options.report, consequence)
+    async def _read_candidate(self, client_pool: ClientPool, machine: Addressable, *, is_member: bool) -> Candidate:
+        if is_member and await etcd_alarms.active_alarms(client_pool, self._list.control_planes):
+            return Candidate(machine.name, machine.name, may_end_alarm=True)
+        api = await self._list.api(client_pool)
+        node = await nodes.node_at(api, str(machine.address), machine.name)
+        pods = list(filter(is_serving, await pods_on(api, node.name))) if node else []
+        ready = Counter(workload for pod in pods for workload in controllers_of(pod))
+        evicted = frozenset(workload for pod in filter(is_evictable, pods) for workload in controllers_of(pod))
+        return Candidate(machine.name, node.name if node else machine.name, ready, evicted)
+
+    async def _look(
+        self, client_pool: ClientPool, wait_options: WaitOptions, machine: Addressable | None = None
+    ) -> Sequence[Missing]:
+        """The nodes of a batch share a look that began after they asked."""
+        request = self._requests = self._requests + 1
+        await self._read(client_pool, wait_options, machine)
+        async with self._lock:
+            if request > self._answered_requests:
+                requests, look = self._requests, partial(self._list.look, client_pool)
+                missing = await poll_until(self._subject(machine), look, wait_options)
+                self._last_look = [item for item in missing if not self._is_excused(item.record)]
+                self._answered_requests, self._shared_until = requests, time.monotonic() + _SHARED_LOOK_SECONDS
+            return self._last_look
+
+    async def _read(
+        self, client_pool: ClientPool, wait_options: WaitOptions, machine: Addressable | None = None
+    ) -> None:
+        async with self._lock:
+            if self._is_on and not self._has_read:
+                members, subject = self._list.control_planes, self._subject(machine)
+                listed = await poll_api(client_pool, members, subject, wait_options, nodes.nodes)
+                await self._list.read(client_pool, listed)
+                self._has_read = True
+
+    async def _end(self, client_pool: ClientPool, record: RecoveryRecord, missing: Sequence[Missing] | None) -> None:
+        await self._list.end(client_pool, record, missing)
+        self._shared_until = 0.0
+
+    async def _end_without_wait(self, name: str) -> None:
+        if not (record := self._changing.get(name)):
+            return
+        async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
+            await self._end(client_pool, record, await self._list.observe(client_pool, self._list.add(record)))
+
+    async def note_relapses(self) -> None:
+        """Look once after an error, so that the next run finds a record on each damaged node."""
+        if self._list.returned:
+            with contextlib.suppress(*CLIENT_ERRORS):
+                async with QUICK_PROBE.client_pool(self._credentials) as client_pool:
+                    await self._look(client_pool, ONE_TRY)
 
     async def _read_baseline(self, api: Client, machine: NodeRef, change: Change) -> RecoveryRecord | None:
         """A Node that is not ready has no pod that is known to work, as in a cluster that has no CNI yet."""
@@ -310,30 +331,31 @@ class RecoveryGate:
             return None
         baselines = await read_baselines(api, node, self._excluded, change.loss, self._warn_once)
         # The deletion of a Node would take the record of an earlier change with it.
-        earlier = self._damage.watches.get((machine.name, WORKLOADS)) if change.deletes_node else None
+        earlier = self._list.records.get((machine.name, WORKLOADS)) if change.deletes_node else None
         if not baselines and not earlier:
             return None
-        record = RecoveryRecord(
+        return RecoveryRecord(
             name=machine.name,
             node_name=node.name,
             holder=await self._find_other_holder(api, machine) or node.name if change.deletes_node else node.name,
             machine=change.successor if change.deletes_node else machine,
-            is_control_plane=change.is_control_plane,
             settings=change.settings,
-            baselines=tuple(map(self._damage.with_batch, baselines)),
+            baselines=tuple(map(self._list.with_batch, baselines)),
             steps=steps,
-        )
-        return record.including(earlier.record) if earlier else record
+        ).including(earlier)
 
     async def _find_other_holder(self, api: Client, machine: NodeRef) -> str:
         """Return the Node of another control plane, if possible one that stays."""
-        for other in sorted(self._damage.control_planes, key=lambda other: other.retire or not has_talos(other)):
+        for other in sorted(self._list.control_planes, key=lambda other: other.retire or not has_talos(other)):
             if other.address != machine.address and (node := await nodes.node_at(api, other.address, other.name)):
                 return node.name
         return ""
 
+    def _is_excused(self, record: RecoveryRecord) -> bool:
+        return record.machine is not None and record.machine.name in self._excused
+
     def _subject(self, machine: Addressable | None) -> NodeRef:
-        return NodeRef.of(machine or self._damage.control_planes[-1])
+        return NodeRef.of(machine or self._list.control_planes[-1])
 
     @contextlib.contextmanager
     def _unless_etcd_alarm(self, machine: Addressable) -> Iterator[None]:
@@ -343,44 +365,18 @@ class RecoveryGate:
         except KubernetesError as error:
             if not error.is_etcd_alarm:
                 problem = f"was not changed, because its workloads cannot be noted: {error}"
-                raise OperationError(f"{label(machine)}: {problem}; {_SKIP_HINT}") from error
+                raise OperationError(f"{label(machine)}: {problem}; to skip the check once, set {SKIP}=1") from error
             self._warn(machine, "skipping the workload check, because etcd has an alarm")
 
     def _warn(self, machine: Addressable, message: str) -> None:
-        warn(self._wait_options.report, f"{label(machine)}: {message}")
+        self._warn_once(f"{label(machine)}: {message}")
 
 
-def _hint_before_node(name: str, watch: Watch) -> str:
-    """Return the hint for a node that has waited in vain for the workloads of another."""
-    culprits = join_names(sorted(watch.stuck_on) or [watch.record.name], limit=3)
-    return (
-        f"{name} was not changed, because that could spread the damage; fix the cause or revert the last change of"
-        f" {culprits}, and run the command again; {_IF_SLOW}; {_describe_acceptance(watch.record)} first;"
-        f" if this change is the repair, set {SKIP}=1"
-    )
-
-
-def _hint_after_node() -> str:
-    """Return the hint for a node whose own workloads have not come back."""
-    return f"fix the cause or revert the change, and run the command again; {_IF_SLOW}; {_SKIP_HINT}"
-
-
-def _hint_at_end(watch: Watch) -> str:
-    """Return the hint at the end of an operation. A node that has left has no change to revert."""
-    record = watch.record
-    fix = "fix the cause or revert the change" if record.machine else "scale the workload down or make room for its pod"
-    if record.machine and watch.is_suspended:
-        fix = f"repair, hold or retire {record.machine.name}"
-    return f"{fix}, and run the command again; {_IF_SLOW}; {_describe_acceptance(record)} first ({_MANUAL})"
-
-
-def _describe_damage(record: RecoveryRecord, unmet: Unmet) -> str:
-    """Return the warning about a record that an update leaves behind."""
-    return (
-        f"{record.name}: a workload has not come back since its last change, so the next rollout waits for"
-        f" {unmet.waiting_for}; last seen: {unmet.seen}; {_describe_acceptance(record)}"
-    )
-
-
-def _describe_acceptance(record: RecoveryRecord) -> str:
-    return f"if you accept the loss, run {describe_removal(record.holder, record.key)}"
+def _describe_way_out(item: Missing) -> str:
+    """A node that has left has no change to revert. The manual has the ways for a slow start and an accepted loss."""
+    fix = f"fix the cause or revert the last change of {join_names(sorted(item.suspects), limit=3)}"
+    if item.record.machine is None:
+        fix = "scale the workload down or make room for its pod"
+    elif item.is_node_off:
+        fix = f"repair, hold or retire {item.record.machine.name}"
+    return f"{fix}, and run the command again ({_MANUAL})"

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.health.workload.baseline import Baseline
-from talos_stacks.health.workload.shortfalls import Shortfall
+from talos_stacks.lifecycle.node.decision import Missing
 from talos_stacks.lifecycle.node.recovery_record import EARLIER, UNPLANNED, RecoveryRecord, TakenStep
 
 
@@ -52,30 +52,31 @@ class History:
     def before_change(self, record: RecoveryRecord) -> RecoveryRecord:
         """Return the record that a node's drain reads. A pod may still fail on a node that is between two steps."""
         interim = {step for step in self._passed if step.name in self._interim - {record.name}}
-        return self.added_to(record).without(interim)
+        steps = self.added_to(record).steps - interim
+        return replace(record, steps=steps | {step._replace(kind=EARLIER) for step in interim})
 
-    def added_to(self, record: RecoveryRecord, shortfalls: Sequence[Shortfall] | None = None) -> RecoveryRecord:
-        """Return a record with the steps of all nodes. ``shortfalls`` is None if the change may have done any harm.
+    def added_to(self, record: RecoveryRecord, missing: Sequence[Missing] | None = None) -> RecoveryRecord:
+        """Return a record with the steps of all nodes. ``missing`` is None if the change may have done any harm.
 
         If this operation does harm of its own, the earlier steps lose their kinds. Its repetition would otherwise pass
         for their revert.
         """
-        is_harmless = shortfalls is not None and all(
-            _identify(record, item.baseline) in self._earlier_damage or self.awaits_revert(item) for item in shortfalls
+        is_harmless = missing is not None and all(
+            _identify(record, item.baseline) in self._earlier_damage or self.awaits_revert(item) for item in missing
         )
         earlier = self._earlier if is_harmless else {step._replace(kind=EARLIER) for step in self._earlier}
         own = {step for step in record.steps if step.name == record.name}
         return replace(record, steps=frozenset(earlier | self._passed | own))
 
-    def awaits_revert(self, shortfall: Shortfall) -> bool:
+    def awaits_revert(self, item: Missing) -> bool:
         """Return whether all missing pods are on nodes that an earlier run has changed, and this one has not."""
         waiting = {step.node_name for step in self._earlier if step.name not in self._begun}
-        return bool(shortfall.nodes) and shortfall.nodes <= waiting
+        return bool(item.nodes) and item.nodes <= waiting
 
-    def is_on_changed_node(self, shortfall: Shortfall, besides: str = "") -> bool:
-        """Return whether a missing pod is on a node that this operation has changed."""
+    def is_on_changed_node(self, node_names: Collection[str], besides: str = "") -> bool:
+        """Return whether this operation has changed one of these Nodes."""
         steps = (step for name, own in self._begun.items() if name != besides for step in own)
-        return any(step.node_name in shortfall.nodes for step in steps)
+        return any(step.node_name in node_names for step in steps)
 
 
 def _identify(record: RecoveryRecord, baseline: Baseline) -> tuple[Reference, str]:

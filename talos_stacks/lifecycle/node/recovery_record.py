@@ -5,9 +5,10 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import astuple, dataclass, replace
+from functools import cached_property
 from typing import NamedTuple
 
-from talos_stacks.clients.kubernetes import Node
+from talos_stacks.clients.kubernetes import Client, Node, nodes
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.health.workload.baseline import Baseline
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
@@ -40,25 +41,25 @@ class RecoveryRecord:
         machine: The node or its successor. None if it leaves without one.
         settings: The settings that the change has touched in the machine config.
         steps: The steps that the rollout has taken so far, on this node and on all others.
-        has_history: False if the record goes back to release 0.10, which stored no steps.
     """
 
     name: str
     node_name: str
     holder: str
     machine: NodeRef | None
-    is_control_plane: bool
     settings: frozenset[str]
     baselines: tuple[Baseline, ...]
     steps: frozenset[TakenStep] = frozenset()
-    has_history: bool = True
+
+    @property
+    def deletes_node(self) -> bool:
+        """Whether the change deletes the Node."""
+        return self.holder != self.node_name
 
     @property
     def key(self) -> str:
         """The name of the annotation. A node's name can be too long for one."""
-        if self.holder == self.node_name:
-            return WORKLOADS
-        return f"{WORKLOADS}-{hashlib.sha256(self.name.encode()).hexdigest()[:8]}"
+        return f"{WORKLOADS}-{hashlib.sha256(self.name.encode()).hexdigest()[:8]}" if self.deletes_node else WORKLOADS
 
     @property
     def names(self) -> frozenset[str]:
@@ -76,13 +77,13 @@ class RecoveryRecord:
         """The other Nodes that the same run has changed, if that run is changing this node now."""
         return frozenset(step.node_name for step in self.steps if step.name != self.name and step.kind != EARLIER)
 
-    @property
+    @cached_property
     def text(self) -> str:
         """The annotation's value. If the workloads do not fit, the last ones are left out."""
         workloads, size = [], 0
         for baseline in self.baselines:
             entry = [*astuple(baseline.controller), baseline.ready, baseline.has_count, baseline.selector]
-            size += len(json.dumps(entry))
+            size += len(json.dumps([*entry, baseline.on_node]))
             if size <= _MAX_BYTES:
                 workloads.append(entry)
         steps: dict[str, dict[str, str]] = defaultdict(dict)
@@ -92,17 +93,16 @@ class RecoveryRecord:
             "name": self.name,
             "node": self.node_name,
             "machine": self.machine and [self.machine.name, self.machine.address],
-            "controlPlane": self.is_control_plane,
             "settings": sorted(self.settings),
             "workloads": workloads,
             "steps": steps,
-            "hasHistory": self.has_history,
+            "onNode": [baseline.on_node for baseline in self.baselines[: len(workloads)]],
         }
         return json.dumps(fields, separators=(",", ":"))
 
-    def has(self, controller: Reference) -> bool:
-        """Return whether the record lists a workload."""
-        return any(baseline.controller == controller for baseline in self.baselines)
+    def requires(self, controller: Reference) -> int:
+        """Return how many ready pods a workload has to have, or 0 if the record does not list it."""
+        return next((baseline.ready for baseline in self.baselines if baseline.controller == controller), 0)
 
     def has_taken(self, name: str, kind: str) -> bool:
         """Return whether the rollout has taken a step of this kind on a node."""
@@ -112,21 +112,14 @@ class RecoveryRecord:
         """Return the nodes that the rollout has changed, and that have one of these Nodes."""
         return frozenset(step.name for step in self.steps if step.node_name in node_names)
 
-    def without(self, failed: Collection[TakenStep]) -> "RecoveryRecord":
-        """Return this record, in which some steps no longer count as taken."""
-        steps = (step._replace(kind=EARLIER) if step in failed else step for step in self.steps)
-        return replace(self, steps=frozenset(steps))
-
-    def including(self, earlier: "RecoveryRecord") -> "RecoveryRecord":
+    def including(self, earlier: "RecoveryRecord | None") -> "RecoveryRecord":
         """Return this record with what an earlier change of the node still lacks."""
-        ascending = sorted((*self.baselines, *earlier.baselines), key=lambda baseline: baseline.ready)
-        highest = {baseline.controller: baseline for baseline in ascending}
+        if earlier is None:
+            return self
+        ascending = sorted((*self.baselines, *earlier.baselines), key=lambda item: (item.ready, item.on_node))
+        highest = tuple({baseline.controller: baseline for baseline in ascending}.values())
         return replace(
-            self,
-            settings=self.settings | earlier.settings,
-            baselines=tuple(highest.values()),
-            steps=self.steps | earlier.steps,
-            has_history=self.has_history and earlier.has_history,
+            self, settings=self.settings | earlier.settings, baselines=highest, steps=self.steps | earlier.steps
         )
 
 
@@ -137,25 +130,31 @@ def records_on(node: Node) -> Iterator[RecoveryRecord]:
             yield record
 
 
+async def find_listed_workloads(client: Client) -> set[Reference]:
+    """Return the workloads in the records of all Nodes. Raises KubernetesError."""
+    records = (record for node in await nodes.nodes(client) for record in records_on(node))
+    return {baseline.controller for record in records for baseline in record.baselines}
+
+
 def _parse(holder: str, text: str) -> RecoveryRecord | None:
     try:
         fields = json.loads(text)
+        workloads = fields["workloads"]
+        on_node = fields.get("onNode") or [entry[-3] for entry in workloads]  # Without it, any pod may have been there.
         baselines = tuple(
-            Baseline(Reference(*map(str, reference)), int(ready), bool(has_count), str(selector))
-            for *reference, ready, has_count, selector in fields["workloads"]
+            Baseline(Reference(*map(str, reference)), int(ready), bool(has_count), str(selector), on_node=int(own))
+            for (*reference, ready, has_count, selector), own in zip(workloads, on_node, strict=True)
         )
         machine = fields["machine"]
-        steps = fields.get("steps") or {UNPLANNED: {fields["name"]: fields["node"]}}
+        steps = fields.get("steps", {UNPLANNED: {fields["name"]: fields["node"]}})
         return RecoveryRecord(
             name=str(fields["name"]),
             node_name=str(fields["node"]),
             holder=holder,
             machine=NodeRef(str(machine[0]), str(machine[1])) if machine else None,
-            is_control_plane=bool(fields["controlPlane"]),
             settings=frozenset(map(str, fields["settings"])),
             baselines=baselines,
             steps=frozenset(_parse_steps(steps)),
-            has_history=bool(fields.get("hasHistory")),
         )
     except (LookupError, ValueError, TypeError, AttributeError):
         return None

@@ -7,10 +7,12 @@ from talos_stacks.health.conditions import WORKER, control_plane_checks
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.health.propagation import SETTLE
 from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
-from talos_stacks.lifecycle.node import recovery_gate
-from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+from talos_stacks.lifecycle.node import decision
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater
+
+_RESTART = decision.Change.live("the secrets")
 
 
 class RollingRestart:
@@ -29,8 +31,7 @@ class RollingRestart:
         self._workers = workers
         self._machines = machines
         self._wait_options = wait_options
-        self._leases = LeaseGate(control_planes, machines.newest_credentials, wait_options)
-        self._recovery = recovery_gate.RecoveryGate(control_planes, machines.newest_credentials, wait_options, check)
+        self._gates = NodeGates(control_planes, machines.newest_credentials, wait_options, check)
 
     async def wait_until_can_begin(self) -> None:
         """Pass the gates of all machines once, without changing any."""
@@ -38,9 +39,9 @@ class RollingRestart:
         control_planes = self._machines.running(self._control_planes)
         checks = [*control_plane_checks(control_planes), *((worker, WORKER) for worker in workers)]
         await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
-        await self._leases.wait_for_unverified([*control_planes, *workers])
+        await self._gates.leases.wait_for_unverified([*control_planes, *workers])
         for machine in (*control_planes, *workers):
-            await self._recovery.wait_for_damaged(machine, self._describe_restart(machine))
+            await self._gates.wait_for_turn(machine, _RESTART)
 
     async def change_control_planes(self, change: Change, message: str) -> None:
         """Change each control plane while all are healthy, including one that an interrupted run has changed."""
@@ -54,7 +55,7 @@ class RollingRestart:
     async def change_worker(self, worker: NodeRef, change: Change, message: str) -> None:
         """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
         await self._apply(worker, change, message)
-        if not self._leases.is_required(worker) and self._machines.is_leaving(worker):
+        if not self._gates.leases.is_required(worker) and self._machines.is_leaving(worker):
             return  # It did not work before, and its removal follows the rotation.
         checks = [(machine, WORKER) for machine in self._machines.running([worker])]
         await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
@@ -65,16 +66,10 @@ class RollingRestart:
         await self.change_control_planes(change, message)
         for worker in self._machines.running(self._workers):
             await self.change_worker(worker, change, message)
-        await self._recovery.confirm()
-
-    def _describe_restart(self, machine: NodeRef) -> recovery_gate.Change:
-        return recovery_gate.Change.live("the secrets", is_control_plane=machine in self._control_planes)
+        await self._gates.recovery.confirm()
 
     async def _apply(self, machine: NodeRef, change: Change, message: str) -> bool:
-        restart = self._describe_restart(machine)
-        await self._recovery.wait_for_damaged(machine, restart)
-        await self._leases.record(machine)
-        await self._recovery.record(machine, restart, is_repair=not self._leases.is_required(machine))
+        await self._gates.before(machine, _RESTART)
         changed = await self._machines.apply_change(machine, change, message)
         if changed:
             await asyncio.sleep(SETTLE)
@@ -82,9 +77,8 @@ class RollingRestart:
 
     async def _wait_for_lease(self, machine: NodeRef) -> None:
         if self._machines.running([machine]):
-            await self._leases.wait(machine, has_restarted=True)
-            await self._leases.wait_for_unverified([machine])
-            await self._recovery.wait(machine)
+            await self._gates.after(machine)
+            await self._gates.leases.wait_for_unverified([machine])
 
     async def _wait_for_control_planes(self) -> None:
         checks = control_plane_checks(self._machines.running(self._control_planes))

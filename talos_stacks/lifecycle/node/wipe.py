@@ -19,7 +19,6 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.inspection.disk_identity import DataDisks
 from talos_stacks.lifecycle.node.annotations import command_annotation
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
-from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage
@@ -73,7 +72,7 @@ class _WipeRun:
     async def execute(self, plan: WipePlan) -> None:
         await self._reboot.current_boot()
         credentials = self._client_pool.credentials
-        leases = LeaseGate(self._spec.control_planes, credentials, self._wait_options)
+        leases = self._outage.gates.leases
         await leases.record(self._machine)
         try:
             if plan.resumed:

@@ -20,9 +20,10 @@ from talos_stacks.health.workload.baseline import Loss, read_baselines
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CNI_SWITCH, WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, records_on
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
 from talos_stacks.topology import Topology
 from talos_stacks.topology.health_checks import HealthCheck, Preset
@@ -92,17 +93,14 @@ class CniSwitch:
 
     async def finish_reboots(self) -> None:
         """After the last node, wait for the workloads from before the switch. Raises NotReady and OperationError."""
-
-        async def credentials() -> Credentials:
-            return self._credentials
-
         if not self._is_rebooting:
             return
         if left := await self._with_nodes(self._end_after_last_reboot, self._wait_options):
             self._warn_about(left)
             return
-        probe = HealthProbe(self._topology, (), credentials, self._wait_options)
-        await (await probe.recovery()).finish([node.name for node in self._topology.nodes])
+        check = health_checks_of(self._topology).workloads
+        gates = NodeGates(self._topology.controlplanes, self._credentials, self._wait_options, check)
+        await gates.recovery.finish([node.name for node in self._topology.nodes])
 
     async def _topology_for(self, is_accepted: Callable[[Client, _Nodes], Awaitable[bool]]) -> Topology:
         """If Kubernetes is down, the operation may be its repair, and continues with all checks."""
@@ -137,7 +135,6 @@ class CniSwitch:
             node_name=node.name,
             holder=node.name,
             machine=machine,
-            is_control_plane=self._topology.node(machine.name).is_controlplane,
             settings=frozenset(),
             baselines=tuple(baselines),
         )

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -45,8 +44,7 @@ from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 if TYPE_CHECKING:
-    from talos_stacks.lifecycle.node.lease_gate import LeaseGate
-    from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
+    from talos_stacks.lifecycle.node.node_gates import NodeGates
 
 GetCredentials = Callable[[], Awaitable[Credentials]]
 """Returns the os:admin credentials, once Pulumi has resolved them."""
@@ -69,13 +67,13 @@ class HealthProbe:
         warn: Report | None = None,
         is_new_cluster: bool = False,
         held: Collection[str] = (),
-        recovery: "RecoveryGate | None" = None,
+        gates: "NodeGates | None" = None,
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update.
 
         ``without_etcd`` names nodes that count as having no etcd if they do not respond. ``warn`` receives the
         warnings that ``wait_options.report`` would get. ``is_new_cluster`` says that the state has no bootstrap.
-        ``held`` names the held nodes, which ``topology`` lacks. ``recovery`` continues the gate of another probe.
+        ``held`` names the held nodes, which ``topology`` lacks. ``gates`` continues those of another probe.
         """
         if warn:
             wait_options = replace(wait_options, report=partial(progress.route, info=wait_options.report, warn=warn))
@@ -88,34 +86,24 @@ class HealthProbe:
         self._credentials = credentials
         self._wait_options = wait_options
         self._shared_pool: contextlib.AbstractAsyncContextManager[ClientPool] | None = None
-        self._leases: LeaseGate | None = None
-        self._recovery = recovery
-        self._started = time.monotonic()
+        self._gates = gates
 
-    async def leases(self) -> "LeaseGate":
-        """Return the Lease gate of this rollout."""
-        from talos_stacks.lifecycle.node.lease_gate import LeaseGate  # not needed in a preview
+    async def gates(self) -> "NodeGates":
+        """Return the gates of this rollout."""
+        from talos_stacks.lifecycle.node.node_gates import NodeGates  # not needed in a preview
 
         credentials = await self._credentials()
-        self._leases = self._leases or LeaseGate(self._members, credentials, self._wait_options, started=self._started)
-        return self._leases
-
-    async def recovery(self) -> "RecoveryGate":
-        """Return the gate of this rollout that waits for the workloads."""
-        from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate  # not needed in a preview
-
-        credentials = await self._credentials()
-        if self._recovery is None:
+        if self._gates is None:
+            excused = (*self._held, *(node.name for node in self._topology.retiring))
             check = health_checks_of(self._topology).workloads
-            self._recovery = RecoveryGate(self._members, credentials, self._wait_options, check, self._held)
-        return self._recovery
+            self._gates = NodeGates(self._members, credentials, self._wait_options, check, excused)
+        return self._gates
 
     async def follow(self, moved: Node) -> None:
         """Use a node's new address from now on."""
         self._topology = self._topology.model_copy(update={"nodes": with_moved(self._topology.nodes, moved)})
         self._members = with_moved(self._members, moved)
-        (await self.leases()).follow(moved)
-        (await self.recovery()).follow(moved)
+        (await self.gates()).follow(moved)
 
     async def etcd_exists(self) -> bool | None:
         """Return whether any control plane runs etcd, or None if none does and some did not respond."""
@@ -192,7 +180,7 @@ class HealthProbe:
         one_try = WaitOptions(timeout=self._wait_options.timeout, attempts=1, backoff=NO_RETRY)
         unhealthy = await find_failing(rechecks, credentials, wait_options=one_try)
         others = [node for node in nodes if node.name not in unhealthy]
-        return unhealthy | await (await self.leases()).find_cut_off(others)
+        return unhealthy | await (await self.gates()).leases.find_cut_off(others)
 
     async def wait_for_response(self, node: Node) -> bool:
         """Wait until the node responds, and return whether it is in maintenance mode.

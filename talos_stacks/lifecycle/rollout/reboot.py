@@ -85,7 +85,7 @@ class RollingReboot:
                 for result in await asyncio.gather(*reboots, return_exceptions=True):
                     if isinstance(result, BaseException) and not isinstance(result, RolloutStopped):
                         raise result
-            await (await self._probe.recovery()).finish(names)
+            await (await self._probe.gates()).recovery.finish(names)
 
     async def _find_interrupted(self, nodes: Sequence[Node], members: Sequence[NodeRef]) -> list[str]:
         """Return the nodes that are still drained. Raises OperationError if a reboot could boot another version."""

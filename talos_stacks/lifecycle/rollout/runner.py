@@ -15,10 +15,10 @@ from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.propagation import SETTLE
 from talos_stacks.health.shared_connections import shared_connections
+from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
-from talos_stacks.lifecycle.node.recovery_gate import Change
 from talos_stacks.lifecycle.node.spec import NodeTask, with_moved
 from talos_stacks.lifecycle.node.staged_config import uncordon_node
 from talos_stacks.lifecycle.node.task_inputs import task_fields
@@ -85,8 +85,6 @@ class NodeRunner:
         self._scheduler = scheduler
         self._effects = effects
         self._config_gates = config_gates
-        self._waiting_for_damaged = asyncio.Lock()
-        self._blocked: set[str] = set()  # the nodes that wait for that lock
         self._finished = 0  # how many changes have passed their gates
 
     async def run(self, operation: NodeOperation) -> None:
@@ -119,6 +117,7 @@ class NodeRunner:
         except Exception:
             self._scheduler.stop(node)
             await self._uncordon(operation, NODE_PROBE)
+            await (await self._probe.gates()).recovery.note_relapses()
             raise
         except BaseException:
             self._scheduler.stop(node)
@@ -134,10 +133,9 @@ class NodeRunner:
         try:
             if self._scheduler.holds_slot(node):
                 self._scheduler.stop(node)
-                await (await self._probe.leases()).abandon(node)
             await self._uncordon(operation, NODE_PROBE)
             if self._scheduler.holds_slot(node):
-                await (await self._probe.recovery()).abandon(node)
+                await (await self._probe.gates()).abandon(node)
         finally:
             self._scheduler.release(node)  # last, so that this node's error precedes those of the waiting nodes
 
@@ -150,8 +148,7 @@ class NodeRunner:
         await self._probe.follow(moved)
 
     async def _pass_gates_before(self, operation: NodeOperation) -> None:
-        if operation.needs_slot:
-            await self._pass_cluster_gates(operation)
+        change = await self._pass_cluster_gates(operation) if operation.needs_slot else None
         if operation.config and self._config_gates:
             await self._record_lease(operation)
             await self._pass_config_gates(operation, self._config_gates)
@@ -159,76 +156,48 @@ class NodeRunner:
             async with shared_connections():
                 await self._record_lease(operation)
                 await self._effects.record(operation.node)
-        if operation.needs_slot and not operation.is_joining:
-            is_repair = await self._is_repair(operation)
-            await (await self._probe.recovery()).record(operation.node, self._describe(operation), is_repair=is_repair)
+        if change and not operation.is_joining:
+            await (await self._probe.gates()).recovery.record(operation.node, change)
 
-    async def _pass_cluster_gates(self, operation: NodeOperation) -> None:
-        node = operation.node
-        leases = await self._probe.leases()
-        await self._wait_for_damaged(operation)
+    async def _pass_cluster_gates(self, operation: NodeOperation) -> Change:
+        node, gates = operation.node, await self._probe.gates()
         is_healthy = await self._acquire_slot(operation)  # and wait until the other nodes are healthy
-        while is_healthy and await self._finds_damage(operation):
-            await operation.provider_step.aclose()
-            self._scheduler.release(node)
-            await self._wait_for_damaged(operation)
+        while await gates.recovery.must_wait(node, change := self._describe(operation, is_repair=not is_healthy)):
+            await self._wait_for_turn(operation, change)
             is_healthy = await self._acquire_slot(operation)
         if is_healthy:
-            await leases.wait_for_unverified(self._nodes_that_block(node))
+            await gates.leases.wait_for_unverified(self._nodes_that_block(node))
             await self._scheduler.finish_soaks(node)
         self._scheduler.require_time(node, operation.change)  # again, because these waits can be long
         await self._scheduler.begin_soak(node)
+        return change
 
-    async def _finds_damage(self, operation: NodeOperation) -> bool:
-        """Return whether the node has to wait for the workloads of those that have changed before it."""
-        node, change = operation.node, self._describe(operation)
-        recovery = await self._probe.recovery()
-        if await recovery.is_blocked(node, change):
-            return True
-        await recovery.review(node)
-        return await recovery.is_blocked(node, change)
-
-    async def _is_repair(self, operation: NodeOperation) -> bool:
-        return operation.is_repair or operation.is_joining or not await self._scheduler.is_healthy(operation.node)
-
-    async def _wait_for_damaged(self, operation: NodeOperation) -> None:
+    async def _wait_for_turn(self, operation: NodeOperation, change: Change) -> None:
         """Wait without a slot, which the repair may need. The time does not run out while other nodes are changing."""
-        node, scheduler = operation.node, self._scheduler
-        recovery = await self._probe.recovery()
-        if await self._is_repair(operation) or not await recovery.knows_damage():
-            return
-        change = self._describe(operation)
+        node, scheduler, finished = operation.node, self._scheduler, self._finished
+        await operation.provider_step.aclose()
+        scheduler.release(node)
+        try:
+            recovery = (await self._probe.gates()).recovery
+            await recovery.wait_for_turn(node, change, partial(scheduler.require_no_failure, node))
+        except NotReady:
+            scheduler.require_no_failure(node)
+            if scheduler.is_idle and finished == self._finished:
+                scheduler.stop(node)
+                raise
 
-        def has_repair_behind() -> bool:
-            """Missing pods can move to a node that waits for the lock. Its change may be their repair."""
-            return not self._blocked.isdisjoint(recovery.stuck)
-
-        while await recovery.is_blocked(node, change):
-            self._blocked.add(node.name)
-            async with self._waiting_for_damaged:
-                self._blocked.remove(node.name)
-                scheduler.require_no_failure(node)
-                finished = self._finished
-                try:
-                    await recovery.wait_for_damaged(node, change, gives_way=has_repair_behind)
-                except NotReady:
-                    scheduler.require_no_failure(node)
-                    if scheduler.is_idle and finished == self._finished:
-                        scheduler.stop(node)
-                        raise
-
-    def _describe(self, operation: NodeOperation) -> Change:
+    def _describe(self, operation: NodeOperation, *, is_repair: bool) -> Change:
         node, gates = operation.node, self._config_gates
         return Change(
-            is_control_plane=node.is_controlplane,
+            kinds=[str(kind) for kind in (operation.kind, *operation.shared) if kind],
             settings=gates.changed_settings(node, operation.config) if gates and operation.config else frozenset(),
             is_live=operation.is_live,
-            kinds=[str(kind) for kind in (operation.kind, *operation.shared) if kind],
+            is_repair=is_repair,
         )
 
     async def _record_lease(self, operation: NodeOperation) -> None:
         if operation.needs_slot and not operation.is_repair:
-            await (await self._probe.leases()).record(operation.node)
+            await (await self._probe.gates()).leases.record(operation.node)
 
     async def _pass_config_gates(self, operation: NodeOperation, gates: ConfigGates) -> None:
         node = operation.node
@@ -256,7 +225,8 @@ class NodeRunner:
             await operation.follow_up(operation)
         if self._config_gates:
             await self._config_gates.wait_for_network(node)
-        leases = await self._probe.leases()
+        gates = await self._probe.gates()
+        leases, recovery = gates.leases, gates.recovery
         try:
             await self._pass_health_gate(operation)
         except NotReady:
@@ -264,7 +234,6 @@ class NodeRunner:
                 await leases.mark(node)
             raise
         await leases.confirm(node)
-        recovery = await self._probe.recovery()
         if operation.is_joining:
             recovery.expect(node)
         if recovery.is_required(node):
@@ -283,7 +252,9 @@ class NodeRunner:
         # Without a reboot, the change may still be taking effect, and only a new connection would notice that.
         async with shared_connections() if operation.has_restarted else nullcontext():
             await self._probe.wait_until_healthy(node)
-            await (await self._probe.leases()).wait(node, has_restarted=operation.has_restarted, has_later_gates=True)
+            await (await self._probe.gates()).leases.wait(
+                node, has_restarted=operation.has_restarted, has_later_gates=True
+            )
             if operation.prior.was_ready or await self._joins_ready_nodes(operation):
                 await self._probe.wait_until_ready(node)
             await self._effects.wait(node)

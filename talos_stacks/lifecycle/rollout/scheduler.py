@@ -35,14 +35,6 @@ class RolloutStopped(Exception):  # noqa: N818 - the node that stopped the rollo
 
 
 @dataclass(frozen=True)
-class _Damaged:
-    """The nodes that were damaged when the rollout began, and those of them on which pods were stuck."""
-
-    nodes: frozenset[str]
-    stuck: frozenset[str]
-
-
-@dataclass(frozen=True)
 class NodeChange:
     """What a node needs a slot for.
 
@@ -86,7 +78,7 @@ class RolloutScheduler:
         self._soaked: set[tuple[str, str]] = set()  # each role and kind of change whose soak has passed
         self._soaking: dict[str, str] = {}  # the kind of change of each holder that is soaked afterwards
         self._unfinished_soaks = Once(self._find_unfinished_soaks)
-        self._damaged = Once(self._find_damaged)
+        self._repair_order = Once(self._find_repair_order)
         self._queued = {node.name: asyncio.Event() for node in topology.nodes}
         self._waiting_joiners = 0  # control planes that need the slot to join
         self._joiner_is_waiting = asyncio.Event()
@@ -178,10 +170,6 @@ class RolloutScheduler:
         """Return whether the holder of a slot is soaked after its change."""
         return node.name in self._soaking
 
-    async def is_healthy(self, node: Node) -> bool:
-        """Return whether the node was healthy when its role was probed."""
-        return not await self._survey.is_unhealthy(node)
-
     def stop(self, node: Node) -> None:
         """Give no further node a slot, because this one has failed."""
         self._failed_node = self._failed_node or node.name
@@ -226,7 +214,7 @@ class RolloutScheduler:
         self, node: Node, interrupted: Collection[str], change: NodeChange = NodeChange()
     ) -> None:
         """Wait until the nodes that go before this one have queued for a slot, or their head start is over."""
-        first, damaged = await self._half_done(interrupted), (await self._damaged()).nodes
+        first, (_, damaged) = await self._half_done(interrupted), await self._repair_order()
         if node.name not in first | damaged:
             first |= damaged
         for group in await self._survey.predecessors_of(node, first):
@@ -243,15 +231,16 @@ class RolloutScheduler:
             return _UNHEALTHY
         if node.name in await self._half_done(interrupted):
             return _INTERRUPTED
-        return _DAMAGED if node.name in (await self._damaged()).nodes else _IN_ORDER
+        _, damaged = await self._repair_order()
+        return _DAMAGED if node.name in damaged else _IN_ORDER
 
     async def _half_done(self, interrupted: Collection[str]) -> set[str]:
         """Return the nodes that an earlier rollout has changed, but did not finish, or on which pods are stuck."""
-        return {*interrupted, *await self._unfinished_soaks(), *(await self._damaged()).stuck}
+        stuck, _ = await self._repair_order()
+        return {*interrupted, *await self._unfinished_soaks(), *stuck}
 
-    async def _find_damaged(self) -> _Damaged:
-        recovery = await self._probe.recovery()
-        return _Damaged(await recovery.find_damaged(), recovery.stuck)
+    async def _find_repair_order(self) -> tuple[frozenset[str], frozenset[str]]:
+        return await (await self._probe.gates()).recovery.find_repair_order()
 
     async def _wait_for_peers(self, node: Node, change: NodeChange, last: Collection[str]) -> None:
         """Let the earlier nodes of the group queue first. This is limited, because they may need this Pulumi step."""

@@ -87,7 +87,9 @@ class Cluster:
                 schematic = installed_schematic(topology.image_of(node))
                 release = talos_installation(topology, node, schematic, topology.controlplanes)
                 await upgrade_node(release, self.lab.credentials(), print, adopt=False)
-        assert not await (await probe.leases()).find_cut_off(topology.nodes)  # and remove the records of other tests
+        assert not await (await probe.gates()).leases.find_cut_off(
+            topology.nodes
+        )  # and remove the records of other tests
         await until(self.vip_holder, "a holder of the VIP")
         self.state = DeployedState(
             {node.name: AppliedConfig(node.name, str(node.address), configs[node.name]) for node in topology.nodes},

@@ -10,7 +10,7 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import Decision
 from talos_stacks.health.workload.spec import WorkloadCheck
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
-from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Topology, load
 from tests.examples import lab_cluster
@@ -61,17 +61,14 @@ class FakeProbe(HealthProbe):
         """The nodes that waited for the health of the control planes."""
         self.awaited_workers: list[str] = []
         self.vip_holders = frozenset()
-        self.lease_gate = AsyncMock(LeaseGate)
-        self.recovery_gate = RecoveryGate((), CREDENTIALS, WaitOptions(), WorkloadCheck(is_enabled=False))
+        self.node_gates = NodeGates((), CREDENTIALS, WaitOptions(), WorkloadCheck(is_enabled=False))
+        self.node_gates.leases = self.lease_gate = AsyncMock(LeaseGate)
 
     async def find_vip_holders(self):
         return self.vip_holders
 
-    async def leases(self):
-        return self.lease_gate
-
-    async def recovery(self):
-        return self.recovery_gate
+    async def gates(self):
+        return self.node_gates
 
     async def etcd_exists(self):
         return self.has_etcd

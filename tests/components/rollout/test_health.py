@@ -18,5 +18,5 @@ async def test_slow_node_does_not_count_as_unhealthy(monkeypatch):
     monkeypatch.setattr(health, "find_failing", not_ready)
     topology = lab_topology()
     probe = health.HealthProbe(topology, (), AsyncMock(return_value=CREDENTIALS), WaitOptions())
-    (await probe.leases()).find_cut_off = AsyncMock(return_value=frozenset())
+    (await probe.gates()).leases.find_cut_off = AsyncMock(return_value=frozenset())
     assert await probe.find_unhealthy(topology.controlplanes) == {down}

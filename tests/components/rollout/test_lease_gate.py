@@ -83,7 +83,7 @@ class Update:
         await self.gates.runner.finish(await self.apply(name, *patches))
 
     async def finish(self):
-        await (await self.probe.leases()).wait_for_unverified(self.topology.nodes)
+        await (await self.probe.gates()).leases.wait_for_unverified(self.topology.nodes)
 
     @property
     def warnings(self):
@@ -255,7 +255,7 @@ async def test_renewal_during_the_image_pull_spares_the_first_node_a_wait(lab, m
     monkeypatch.setattr(Heartbeat, "age", AsyncMock(return_value=2))
     update = Update(lab)
     node = update.topology.node("cp1")
-    leases = await update.probe.leases()
+    leases = (await update.probe.gates()).leases
     with patch.object(LeaseReader, "wait_for_renewal") as wait_for_renewal:
         await leases.record(node)
     assert wait_for_renewal.await_count == waits and leases.is_required(node)

@@ -169,7 +169,7 @@ async def test_node_with_a_stuck_pod_waits_if_it_also_has_one_that_works(stack):
 async def test_repeated_update_without_a_step_fails_while_the_application_is_down(stack):
     await strand_pod_on_w1(stack)
     stack.start_update(NEEDS_REBOOT)
-    with pytest.raises(pulumi.RunError, match=r"Deployment default/shop.*kubectl annotate node w2"):
+    with pytest.raises(pulumi.RunError, match=r"Deployment default/shop.*revert the last change of w1"):
         await stack.rollout.workload.finish()
 
 
@@ -178,7 +178,7 @@ async def test_earlier_damage_does_not_keep_an_update_from_its_retirement(stack)
     stack.node_settings["w1"] = {"retire": True}
     stack.start_update(NEEDS_REBOOT)
     await stack.rollout.workload.finish()
-    assert "Deployment default/shop" in stack.log["warn"][-1]
+    assert WORKLOADS in stack.memory.kubernetes.annotations("w2")
 
 
 async def test_damaged_node_does_not_wait_for_earlier_zones(stack):

@@ -208,10 +208,11 @@ async def test_revert_reaches_every_changed_node_although_it_repairs_nothing(sta
     assert with_change(memory) == []
 
 
-async def test_revert_goes_through_with_a_record_of_the_previous_release(stack):
+@pytest.mark.parametrize("keys", [(), ("steps", "hasHistory")], ids=["0.10", "0.11"])
+async def test_revert_goes_through_with_a_record_of_an_earlier_release(stack, keys):
     memory, db, names = await strand_single_pod(stack)
-    fields = json.loads(memory.kubernetes.annotations("w2")[WORKLOADS])
-    released = {key: fields[key] for key in ("name", "node", "machine", "controlPlane", "settings", "workloads")}
+    fields = json.loads(memory.kubernetes.annotations("w2")[WORKLOADS]) | {"controlPlane": False, "hasHistory": True}
+    released = {key: fields[key] for key in ("name", "node", "machine", "controlPlane", "settings", "workloads", *keys)}
     memory.kubernetes.annotations("w2")[WORKLOADS] = json.dumps(released)
     stack.start_update()
     assert await update(stack, stack.apply_config, *names) == ""
@@ -267,7 +268,7 @@ async def test_reboot_continues_after_the_node_whose_pod_was_slow(stack):
     memory.workloads.start_seconds = 10
     stack.start_update()
     first = rolling_reboot(stack)
-    with pytest.raises(NotReady, match=r"raise `rollout\.workloadCheck\.timeout`"):
+    with pytest.raises(NotReady, match="is running but not ready"):
         await first.run(["w1", "w2"], AsyncMock())
     assert first.rebooted == ["w1"]
     with pytest.raises(NotReady, match="w2 was not changed"):
@@ -298,17 +299,17 @@ async def test_pods_on_a_node_whose_kubelet_has_crashed_are_not_back(stack):
 
 
 @pytest.mark.parametrize(
-    ("is_dead", "is_held", "error"),
-    [(True, False, "repair, hold or retire w1"), (False, True, "DaemonSet default/agent"), (True, True, None)],
+    ("is_dead", "is_held", "error"), [(True, False, "repair, hold or retire w1"), (False, True, ""), (True, True, "")]
 )
-async def test_update_without_a_step_fails_unless_the_damaged_node_is_dead_and_held(stack, is_dead, is_held, error):
+async def test_update_without_a_step_fails_unless_the_damaged_node_is_held(stack, is_dead, is_held, error):
     memory = await damage_w1(stack)
     if is_dead:
         memory["w1"].power_off()
     stack.node_settings["w1"] = {"hold": is_held}
     stack.start_update(NEEDS_REBOOT)
     result = await update(stack, None)
-    assert error in result if error else (result == "" and stack.has_warned("DaemonSet default/agent"))
+    assert error in result if error else result == ""
+    assert records(memory) == ["w1"]
 
 
 @pytest.mark.parametrize("is_dead", [True, False])
@@ -318,4 +319,4 @@ async def test_held_node_that_is_down_blocks_no_other(stack, is_dead):
     stack.node_settings["w1"] = {"hold": True}
     stack.start_update(OTHER_REBOOT)
     assert await update(stack, stack.apply_config, "w2") == ""
-    assert stack.has_warned("DaemonSet default/agent")
+    assert records(memory) == ["w1"]

@@ -22,7 +22,7 @@ async def test_retirement_stops_after_the_first_node_and_so_does_its_repetition(
     shop = add_shop(memory)
     assert "w1 was removed, but the workload has not recovered" in await refusal(memory, "removal", "w1", **RETIRING)
     message = await refusal(memory, "removal", "w1", **RETIRING)
-    assert all(part in message for part in ("Deployment default/shop", "scale the workload down", "kubectl annotate"))
+    assert all(part in message for part in ("Deployment default/shop", "scale the workload down"))
     assert "w2 was not changed" in await refusal(memory, "removal", "w2", **RETIRING)
     assert memory.workloads.ready_on(shop) == ["w2"]
 

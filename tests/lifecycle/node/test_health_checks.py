@@ -10,7 +10,8 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import kubernetes_node
-from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
+from talos_stacks.lifecycle.node.decision import Change
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.simulator.machine.storage import StorageLayout
@@ -54,8 +55,10 @@ async def test_workload_check_waits_for_the_simulated_database(lab: Lab) -> None
     upgrade = TalosUpgrade(lab, "w1")
     node = upgrade.release.machine
     await until(lambda: is_rebuilt(lab), "the replicas")
-    gate = RecoveryGate(upgrade.release.control_planes, lab.credentials(), WaitOptions(timeout=60), WorkloadCheck())
-    await gate.record(node, Change(is_control_plane=False))
+    gate = NodeGates(
+        upgrade.release.control_planes, lab.credentials(), WaitOptions(timeout=60), WorkloadCheck()
+    ).recovery
+    await gate.record(node, Change())
     assert gate.is_required(node)
     await upgrade.run()
     await gate.wait(node)

@@ -60,7 +60,7 @@ def _pod(app, node, number, kind="ReplicaSet"):
 async def test_one_node_costs_the_same_in_any_cluster(memory, pods):
     cluster = LargeCluster(memory, pods)
     gate = new_gate(memory)
-    await gate.find_damaged()  # once for the whole update
+    await gate.find_repair_order()  # once for the whole update
     memory.calls.clear()
     tracemalloc.start()
     try:
@@ -111,7 +111,7 @@ async def test_last_node_costs_the_same_as_the_second(empty_memory, workers):
     gate, requests = new_gate(memory), []
     for worker in memory.workers:
         memory.calls.clear()
-        await gate.wait_for_damaged(worker, REBOOT)
+        assert not await gate.must_wait(worker, REBOOT)
         await gate.record(worker, REBOOT)
         await gate.wait(worker)
         requests.append(len(memory.calls))

@@ -10,7 +10,7 @@ from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
-from talos_stacks.lifecycle.node.recovery_gate import Change
+from talos_stacks.lifecycle.node.decision import Change
 from tests.lifecycle.node.outages import raise_alarm
 from tests.lifecycle.node.workloads import (
     POOL,
@@ -22,6 +22,7 @@ from tests.lifecycle.node.workloads import (
     evict,
     failure,
     new_gate,
+    new_gates,
 )
 from tests.memory_cluster.errors import HttpError, RpcError
 
@@ -137,7 +138,7 @@ async def test_healthy_node_does_not_change_without_a_baseline(memory, status):
 @pytest.mark.parametrize("call", ["readyz", "list pods"])
 async def test_repair_does_not_wait_for_kubernetes(memory, call):
     memory.fail(call, HttpError(500))
-    await new_gate(memory).record(memory["w1"].ref, REBOOT, is_repair=True)
+    await new_gate(memory).record(memory["w1"].ref, Change(is_repair=True))
     assert memory.clock.now == 0
     assert "skipping the workload check" in memory.warnings[0]
 
@@ -315,7 +316,7 @@ async def test_nodes_of_a_batch_share_their_second_look(memory):
     gate = new_gate(memory)
     await gate.record(memory["w1"].ref, REBOOT)
     await gate.wait(memory["w1"].ref)
-    await asyncio.gather(*(gate.review() for _ in range(10)))
+    await asyncio.gather(*(gate.must_wait(memory["w2"].ref, REBOOT) for _ in range(10)))
     assert len(memory.requests("list deployments")) == 2
 
 
@@ -326,7 +327,7 @@ async def test_second_look_that_gets_no_answer_has_not_passed(memory):
     await gate.wait(memory["w1"].ref)
     memory.fail("list deployments", HttpError(500))
     with pytest.raises(NotReady, match="Kubernetes to list the workloads of the changed nodes"):
-        await gate.wait_for_damaged(memory["w2"].ref, REBOOT)
+        await gate.must_wait(memory["w2"].ref, REBOOT)
 
 
 @pytest.mark.parametrize("has_joined", [True, False])
@@ -339,25 +340,24 @@ async def test_pod_that_a_replacement_has_cost_is_not_held_against_an_earlier_no
     evict(memory, "w2")
     if has_joined:
         gate.expect(memory["w2"].ref)
-    await gate.review()
-    assert await gate.knows_damage() is not has_joined
+    assert await gate.must_wait(memory["cp1"].ref, REBOOT) is not has_joined
 
 
-async def test_killed_wait_blocks_the_next_node_until_the_suggested_command(memory):
+async def test_killed_wait_blocks_the_next_node_until_the_user_removes_the_record(memory):
     add_shop(memory)
     await damage(memory)
-    with pytest.raises(NotReady, match=f"w2 was not changed.*`kubectl annotate node w1 {WORKLOADS}-`"):
-        await new_gate(memory).wait_for_damaged(memory["w2"].ref, REBOOT)
+    with pytest.raises(NotReady, match=r"w2 was not changed.*revert the last change of w1"):
+        await new_gates(memory).wait_for_turn(memory["w2"].ref, REBOOT)
     del memory.kubernetes.annotations("w1")[WORKLOADS]
-    assert not await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    assert not await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
 
 
 async def test_record_is_removed_once_the_workloads_are_back(memory):
     add_shop(memory)
     await damage(memory)
-    assert await new_gate(memory).find_damaged() == {"w1"}
+    assert await new_gate(memory).find_repair_order() == ({"w1"}, set())
     memory.workloads.broken.clear()
-    assert await new_gate(memory).find_damaged() == set()
+    assert await new_gate(memory).find_repair_order() == (set(), set())
     assert WORKLOADS not in memory.kubernetes.annotations("w1")
 
 
@@ -366,30 +366,37 @@ async def test_change_that_does_not_repair_the_damaged_node_keeps_its_record(mem
     memory.workloads.add("agent", "DaemonSet")
     await damage(memory)
     gate = new_gate(memory)
-    await gate.wait_for_damaged(memory["w1"].ref, REBOOT)
+    assert not await gate.must_wait(memory["w1"].ref, REBOOT)
     await gate.record(memory["w1"].ref, REBOOT)
     await gate.wait(memory["w1"].ref)
-    assert await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    assert await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
     with pytest.raises(NotReady, match=r"DaemonSet default/agent.*also not back: Deployment default/shop"):
         await gate.finish(gate.changed)
 
 
 async def test_only_the_same_settings_block_a_change_without_a_reboot(memory):
     add_shop(memory)
-    await damage(memory, Change.live("machine.sysctls", is_control_plane=False))
+    await damage(memory, Change.live("machine.sysctls"))
     gate, w2 = new_gate(memory), memory["w2"].ref
-    assert await gate.is_blocked(w2, Change.live("machine.sysctls", is_control_plane=False))
-    assert not await gate.is_blocked(w2, Change.live("machine.nodeLabels", is_control_plane=False))
+    assert await gate.must_wait(w2, Change.live("machine.sysctls"))
+    assert not await gate.must_wait(w2, Change.live("machine.nodeLabels"))
 
 
-async def test_exclusion_and_death_end_the_block(memory):
+async def test_missing_pod_of_a_dead_node_blocks_the_others(memory):
+    add_shop(memory)
+    await damage(memory)
+    memory["w1"].power_off()
+    assert await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
+
+
+async def test_excluded_workload_and_daemon_set_of_a_dead_node_block_nothing(memory):
     add_shop(memory, "DaemonSet")
     await damage(memory)
     memory["w1"].power_off()
-    assert not await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    assert not await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
     memory["w1"].boot()
-    assert await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
-    assert not await new_gate(memory, excluded_namespaces=("default",)).is_blocked(memory["w2"].ref, REBOOT)
+    assert await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
+    assert not await new_gate(memory, excluded_namespaces=("default",)).must_wait(memory["w2"].ref, REBOOT)
 
 
 async def test_etcd_alarm_lets_a_control_plane_pass_a_damaged_node(memory):
@@ -397,21 +404,21 @@ async def test_etcd_alarm_lets_a_control_plane_pass_a_damaged_node(memory):
     await damage(memory)
     raise_alarm(memory)
     start = memory.clock.now
-    await new_gate(memory).wait_for_damaged(memory["cp1"].ref, Change(is_control_plane=True))
+    await new_gates(memory).wait_for_turn(memory["cp1"].ref, REBOOT)
     assert memory.clock.now == start
 
 
-async def test_damage_of_a_node_that_is_not_named_is_a_warning(memory):
+async def test_damage_of_a_node_that_is_not_named_stays_on_the_list(memory):
     add_shop(memory)
     await damage(memory)
     await new_gate(memory).finish((), memory.machines)
-    assert "Deployment default/shop" in memory.warnings[0]
+    assert WORKLOADS in memory.kubernetes.annotations("w1")
 
 
 @pytest.mark.parametrize("text", ["", "true", "[]", '{"workloads": [[1]]}', '{"workloads": 3}'])
 async def test_invalid_annotation_is_ignored(memory, text):
     memory.kubernetes.annotations("w1")[WORKLOADS] = text
-    assert await new_gate(memory).find_damaged() == set()
+    assert await new_gate(memory).find_repair_order() == (set(), set())
 
 
 async def test_annotation_stays_small_and_has_the_workloads_that_failed(memory):

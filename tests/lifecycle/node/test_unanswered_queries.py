@@ -13,8 +13,8 @@ from talos_stacks.lifecycle.node.annotations import CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial, TrialError
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.outage import Disruption
-from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.releases.compatibility import DEFAULT_TALOS
@@ -150,13 +150,15 @@ async def test_healthy_node_is_drained_although_everything_was_briefly_silent(me
     assert memory.warnings == []
 
 
-@pytest.mark.parametrize(("outage", "warnings"), [(15, 0), (600, 1)])
-async def test_last_workload_check_outlasts_a_brief_outage_or_warns(memory, outage, warnings):
+@pytest.mark.parametrize(("outage", "lists"), [(15, 1), (600, 0)])
+async def test_last_workload_check_of_an_idle_update_outlasts_only_a_brief_outage(memory, outage, lists):
     memory.fail("readyz", HttpError(500))
     memory.clock.later(outage, memory.clear_hooks)
-    gate = RecoveryGate(memory.control_planes, memory.credentials, memory.wait_options(timeout=60), WorkloadCheck())
+    gate = NodeGates(
+        memory.control_planes, memory.credentials, memory.wait_options(timeout=60), WorkloadCheck()
+    ).recovery
     await gate.finish(["w1"])
-    assert (len(memory.requests("list nodes*")), len(memory.warnings)) == (1 - warnings, warnings)
+    assert len(memory.requests("list nodes*")) == lists
 
 
 async def test_unhealthy_worker_does_not_go_down_undrained_while_kubernetes_is_silent(memory):

@@ -153,7 +153,7 @@ async def test_record_that_lists_a_placeholder_blocks_no_node(memory, replicas):
     shop["spec"]["template"]["spec"]["priority"] = -1
     remove_room(memory)
     evict(memory)
-    assert not await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    assert not await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
 
 
 async def test_pod_that_a_pod_set_lists_has_to_exist(memory):
@@ -166,7 +166,7 @@ async def test_pod_that_a_pod_set_lists_has_to_exist(memory):
     with pytest.raises(NotReady, match="to have 2 ready pods; last seen: it has 1"):
         await gate.wait(memory["w1"].ref)
     brokers["spec"]["pods"].pop()
-    assert not await new_gate(memory).is_blocked(memory["w2"].ref, REBOOT)
+    assert not await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
 
 
 @pytest.mark.parametrize(

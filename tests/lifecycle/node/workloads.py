@@ -8,14 +8,19 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.workload.spec import WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
-from talos_stacks.lifecycle.node.recovery_gate import Change, RecoveryGate
+from talos_stacks.lifecycle.node.decision import Change
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 
-REBOOT = Change(is_control_plane=False)
+REBOOT = Change()
 POOL = {"pool": "web"}
 
 
+def new_gates(memory, **check):
+    return NodeGates(memory.control_planes, memory.credentials, memory.wait_options(), WorkloadCheck(**check))
+
+
 def new_gate(memory, **check):
-    return RecoveryGate(memory.control_planes, memory.credentials, memory.wait_options(), WorkloadCheck(**check))
+    return new_gates(memory, **check).recovery
 
 
 def add_shop(memory, kind="Deployment", **options):

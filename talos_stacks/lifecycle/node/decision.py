@@ -1,0 +1,137 @@
+"""Decide whether a node may go down now, from the list of missing workloads and one look at the node.
+
+While a workload is missing pods, a node changes only if that may be the repair. tests/decision enumerates the
+states that these rules can reach.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.health.unmet import Unmet
+from talos_stacks.health.workload.baseline import Baseline, Loss
+from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord
+from talos_stacks.lifecycle.node.spec import NodeRef
+
+
+@dataclass(frozen=True)
+class Change:
+    """What a change does to a node.
+
+    Attributes:
+        kinds: The kind of its first step, and of those that share the drain. Empty for a plain reboot or an erasure.
+        settings: The settings that it touches in the machine config.
+        is_live: The node stays up.
+        is_repair: The node is new or does not work, or the change completes an earlier one.
+        successor: The node that takes over its DaemonSets, if the change deletes its Node.
+    """
+
+    kinds: Sequence[str] = ()
+    settings: frozenset[str] = frozenset()
+    is_live: bool = False
+    is_repair: bool = False
+    loss: Loss = Loss.NOTHING
+    deletes_node: bool = False
+    successor: NodeRef | None = None
+
+    @staticmethod
+    def live(setting: str) -> "Change":
+        """Return the change of one setting on all nodes, which begins with the control planes and needs no reboot."""
+        return Change((setting,), frozenset([setting]), is_live=True)
+
+
+@dataclass(frozen=True)
+class Missing:
+    """A workload of a record that has only ``ready`` pods now, or that could not be observed.
+
+    Attributes:
+        nodes: The Node of each pod that does not count, or an empty name if it has none.
+        stuck_on: Those Nodes on which such a pod is not just starting.
+        is_node_off: The record's node is off or blank, and not because this operation is changing it.
+        unmet: Explains all that the record lacks.
+        delay: The workload's minReadySeconds.
+    """
+
+    record: RecoveryRecord
+    baseline: Baseline
+    ready: int = 0
+    nodes: frozenset[str] = frozenset()
+    stuck_on: frozenset[str] = frozenset()
+    is_node_off: bool = False
+    unmet: Unmet | None = field(default=None, compare=False)
+    delay: int = 0
+
+    @property
+    def suspects(self) -> frozenset[str]:
+        """The changed nodes on which pods are stuck, or else the node after whose change they were missing."""
+        return self.record.changed_among(self.stuck_on) or self.record.names
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """The node that is to change, as it is now.
+
+    Attributes:
+        node_name: The name of its Node.
+        ready: How many ready pods each workload has on it.
+        evicted: Those of these workloads that a drain evicts.
+        may_end_alarm: It is a control plane, and etcd has an alarm. No pod can start until that ends.
+    """
+
+    name: str
+    node_name: str
+    ready: Mapping[Reference, int] = field(default_factory=dict)
+    evicted: frozenset[Reference] = frozenset()
+    may_end_alarm: bool = False
+
+
+def find_obstacle(
+    change: Change, node: Candidate, missing: Sequence[Missing], control_planes: Collection[str]
+) -> Missing | None:
+    """Return the workload that the node has to wait for, or None if it may change now."""
+    if change.is_repair or node.may_end_alarm or any(_is_damaged(node, item) for item in missing):
+        return None
+    at_risk = [item for item in missing if _can_spread(change, item)]
+    if _only_frees_stuck_pods(change, node, at_risk):
+        return None
+    return next((item for item in at_risk if not _is_on_way_to_repair(change, node, item, control_planes)), None)
+
+
+def find_repair_order(missing: Sequence[Missing]) -> tuple[frozenset[str], frozenset[str]]:
+    """Return the nodes that go first, because pods are stuck on them, and the other damaged nodes, which follow."""
+    stuck = frozenset(name for item in missing for name in item.record.changed_among(item.stuck_on) or item.stuck_on)
+    return stuck, frozenset(name for item in missing for name in item.record.damaged_nodes) - stuck
+
+
+def _is_damaged(node: Candidate, item: Missing) -> bool:
+    """A changed node has a stuck pod, or has not got its own pods back. The others of its batch may be healthy."""
+    lacks_own_pods = node.ready.get(item.baseline.controller, 0) < item.baseline.on_node
+    is_stuck = node.name in item.record.changed_among(item.stuck_on)
+    return is_stuck or (lacks_own_pods and node.name in item.record.damaged_nodes)
+
+
+def _can_spread(change: Change, item: Missing) -> bool:
+    if item.is_node_off and item.baseline.is_per_node:  # Nothing needs a DaemonSet on a node that is off.
+        return False
+    if item.is_node_off and item.record.deletes_node and (change.kinds or change.deletes_node):
+        return False  # The same update lets the successor join, possibly after this step.
+    return not change.is_live or not change.settings.isdisjoint(item.record.settings)
+
+
+def _only_frees_stuck_pods(change: Change, node: Candidate, missing: Sequence[Missing]) -> bool:
+    """A pod is stuck on a node that has not changed. It may be unable to start anywhere, and so may any other pod."""
+    kinds = {step.kind for item in missing for step in item.record.steps}
+    is_repetition = not change.kinds or not kinds.isdisjoint(change.kinds)
+    at_risk = node.evicted if is_repetition else node.evicted & {item.baseline.controller for item in missing}
+    return not at_risk and any(node.node_name in item.stuck_on for item in missing)
+
+
+def _is_on_way_to_repair(change: Change, node: Candidate, item: Missing, control_planes: Collection[str]) -> bool:
+    """A revert or a correction returns to the changed nodes, and reaches a worker only after the control planes."""
+    if not change.kinds:
+        return False
+    workload = item.baseline.controller
+    precedes_repair = node.name in control_planes and item.suspects.isdisjoint(control_planes)
+    if item.record.has_taken(node.name, change.kinds[0]):
+        return precedes_repair or change.is_live or not node.ready.get(workload)
+    return precedes_repair and (change.is_live or workload not in node.evicted)
