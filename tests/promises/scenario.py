@@ -1,6 +1,5 @@
-"""Draw a cluster, a change, a fault and the user's reaction from a seed."""
+"""A cluster, a change, a fault, an event and the user's further attempts."""
 
-import random
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -11,7 +10,8 @@ TIMEOUT = 4.0
 
 class Kind(StrEnum):
     UPGRADE = "upgrade"
-    LIVE_CONFIG = "config without a reboot"
+    CONFIG = "config"
+    LIVE_CONFIG = "live config"
     REBOOT = "reboot"
 
 
@@ -19,80 +19,88 @@ class Effect(StrEnum):
     CRASH = "pods crash"
     NEW_PODS_CRASH = "new pods crash"
     UNSCHEDULABLE = "no pod is scheduled"
+    NO_RUNTIME = "no container of any workload runs"
+    LOST_LABEL = "no pod is scheduled, even before the change"
 
 
 class Reaction(StrEnum):
     REPEAT = "repeat"
+    """Run the same command. A `reboot` names the same nodes again."""
+    CONTINUE = "continue"
+    """Run the same command. A `reboot` names only the nodes that it has not reached."""
+    FIX = "fix the cause and continue"
     REVERT = "revert"
-    FIX = "fix the cause and repeat"
+    WRONG = "wrong correction"
+    RIGHT = "right correction"
+
+
+class Incident(StrEnum):
+    SCALE_UP = "scale up"
+    SCALE_DOWN = "scale down"
+    ROLLING_UPDATE = "rolling update"
+    DEATH = "a node dies"
+    HELD_DEATH = "a node dies, and the user holds it from the next attempt on"
 
 
 @dataclass(frozen=True)
 class Workload:
+    """``avoids`` names the nodes that it never selects. Its budget, if it has one, allows one unavailable pod."""
+
     name: str
-    kind: str
-    replicas: int
-    one_per_node: bool
+    kind: str = "Deployment"
+    replicas: int = 2
+    one_per_node: bool = True
     min_ready_seconds: int = 0
+    avoids: tuple[str, ...] = ()
+    has_budget: bool = False
 
 
 @dataclass(frozen=True)
 class Fault:
-    """What the change does to some workloads on some nodes, after ``delay`` seconds."""
+    """What the first change does to some workloads on some nodes, after ``delay`` seconds."""
 
     effect: Effect
-    workloads: frozenset[str]
-    nodes: frozenset[str]
-    delay: float
+    workloads: tuple[str, ...]
+    nodes: tuple[str, ...]
+    delay: float = 0.0
+
+
+@dataclass(frozen=True)
+class Event:
+    """What happens to a workload or a worker during the ``step``-th change of a worker, counted over all attempts."""
+
+    incident: Incident
+    target: str
+    step: int
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """``kind`` is that of a correction, and ``skips`` names the nodes that its patch does not select."""
+
+    reaction: Reaction
+    kind: Kind | None = None
+    skips: tuple[str, ...] = ()
+
+    def __str__(self):
+        return f"{self.reaction} ({self.kind})" if self.kind else str(self.reaction)
 
 
 @dataclass(frozen=True)
 class Scenario:
     workers: int
     at_once: int
-    uses_control_plane: bool
     workloads: tuple[Workload, ...]
-    start_seconds: float
     kind: Kind
     fault: Fault | None
-    reactions: tuple[Reaction, ...]
+    attempts: tuple[Attempt, ...] = ()
     """What the user does after each update that fails."""
+    event: Event | None = None
+    uses_control_plane: bool = False
+    start_seconds: float = 0.0
+    is_reboot_noticed: bool = True
+    """Whether Kubernetes marks a Node and its pods as not ready while it reboots."""
 
 
-def draw(seed):
-    dice = random.Random(seed)
-    workers = dice.choice([2, 2, 3, 3, 4, 5])
-    uses_control_plane = dice.random() < 0.2
-    workloads = tuple(_draw_workload(dice, name, workers) for name in ("db", "web", "queue")[: dice.randint(1, 3)])
-    kind = dice.choice([Kind.UPGRADE, Kind.UPGRADE, Kind.UPGRADE, Kind.LIVE_CONFIG, Kind.REBOOT])
-    nodes = ["cp1", *(f"w{number + 1}" for number in range(workers))]
-    fault = Fault(
-        effect=dice.choice([Effect.CRASH, Effect.CRASH, Effect.NEW_PODS_CRASH, Effect.UNSCHEDULABLE]),
-        workloads=_some(dice, [workload.name for workload in workloads]),
-        nodes=dice.choice([frozenset(nodes), _some(dice, nodes)]),
-        delay=dice.choice([0.0, 0.0, 0.4, 0.9, 1.7, 3.1]),
-    )
-    reactions = [Reaction.REPEAT] * dice.choice([0, 0, 1])
-    reactions.append(Reaction.FIX if kind is Kind.REBOOT else dice.choice([Reaction.REVERT] * 3 + [Reaction.FIX]))
-    return Scenario(
-        workers=workers,
-        at_once=dice.choice([1, 1, 2, 3]),
-        uses_control_plane=uses_control_plane,
-        workloads=workloads,
-        start_seconds=dice.choice([0.0, 0.0, 0.3]),
-        kind=kind,
-        fault=fault if dice.random() < 0.85 else None,
-        reactions=tuple(reactions),
-    )
-
-
-def _draw_workload(dice, name, workers):
-    kind = dice.choice(["Deployment", "Deployment", "StatefulSet", "DaemonSet", "DaemonSet", "Database"])
-    one_per_node = dice.random() < 0.3
-    replicas = dice.randint(1, workers) if one_per_node else dice.choice([1, 2, 2, 2, 3, 3, 4, 4, 4, 12])
-    min_ready_seconds = dice.choice([0, 0, 0, 0, 1]) if kind != "Database" else 0
-    return Workload(name, kind, replicas, one_per_node, min_ready_seconds)
-
-
-def _some(dice, names):
-    return frozenset(dice.sample(names, dice.randint(1, len(names))))
+def node_names(workers):
+    return ("cp1", *(f"w{number + 1}" for number in range(workers)))

@@ -1,4 +1,4 @@
-"""Run the example of one seed on a new cluster in memory."""
+"""Run one scenario on a new cluster in memory."""
 
 import asyncio
 import tempfile
@@ -14,6 +14,11 @@ from tests.promises.oracle import Oracle
 
 
 def find_violations(scenario):
+    return play(scenario).violations
+
+
+def play(scenario):
+    """Return the oracle after the scenario's last attempt."""
     with (
         tempfile.TemporaryDirectory() as folder,
         pytest.MonkeyPatch.context() as patches,
@@ -21,11 +26,11 @@ def find_violations(scenario):
     ):
         memory = MemoryCluster(clock)
         memory.install(patches, Path(folder))
-        patches.setattr("talos_stacks.lifecycle.rollout.scheduler.HEAD_START", 0.1)
         oracle = Oracle(memory, scenario)
         _reuse_answers(memory, patches)
         asyncio.run(oracle.play())
-    return oracle.violations + memory.problems
+    oracle.violations += memory.problems
+    return oracle
 
 
 def _reuse_answers(memory, patches):
