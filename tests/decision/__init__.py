@@ -1,0 +1,1 @@
+"""Enumerate the states of a rollout that fails, and of the attempts that follow."""
