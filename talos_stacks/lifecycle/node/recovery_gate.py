@@ -15,8 +15,8 @@ from talos_stacks.clients.kubernetes.pods import is_serving, pods_on
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.findings import join_names
-from talos_stacks.health import etcd_alarms
-from talos_stacks.health.polling import BRIEF_OUTAGE, WaitOptions, label, poll_until, warn
+from talos_stacks.health import etcd_alarms, polling
+from talos_stacks.health.polling import WaitOptions, label, poll_until, warn
 from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
 from talos_stacks.health.unmet import Unmet
 from talos_stacks.health.workload.baseline import read_baselines
@@ -206,14 +206,16 @@ class RecoveryGate:
         if not self._is_on:
             return
         self._has_read = False
-        briefly = replace(QUICK_PROBE, timeout=min(BRIEF_OUTAGE, self._wait_options.timeout))
+        # The last check of an operation reads the annotations too, so an outage need not keep a repair from its end.
+        must_know = self._list.has_joined or self._list.returned or self._changing
+        briefly = replace(QUICK_PROBE, timeout=min(polling.BRIEF_OUTAGE, self._wait_options.timeout))
         async with self._connect() as client_pool:
             try:
-                await self._read(client_pool, self._wait_options if self.changed else briefly)
+                await self._read(client_pool, self._wait_options if must_know else briefly)
             except CLIENT_ERRORS:
-                if self.changed:
+                if must_know:
                     raise
-                return  # The last check of the operation reads the annotations too, and fails if it cannot.
+                return
         for name in list(self._changing):  # an erasure, which has no wait of its own
             self._history.complete(name)
             await self._end_without_wait(name)
@@ -284,6 +286,8 @@ class RecoveryGate:
         self, client_pool: ClientPool, wait_options: WaitOptions, machine: Addressable | None = None
     ) -> Sequence[Missing]:
         """The nodes of a batch share a look that began after they asked."""
+        if not self._is_on:
+            return ()
         request = self._requests = self._requests + 1
         await self._read(client_pool, wait_options, machine)
         async with self._lock:
@@ -298,7 +302,7 @@ class RecoveryGate:
         self, client_pool: ClientPool, wait_options: WaitOptions, machine: Addressable | None = None
     ) -> None:
         async with self._lock:
-            if self._is_on and not self._has_read:
+            if not self._has_read:
                 members, subject = self._list.control_planes, self._subject(machine)
                 listed = await poll_api(client_pool, members, subject, wait_options, nodes.nodes)
                 await self._list.read(client_pool, listed)

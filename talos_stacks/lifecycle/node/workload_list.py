@@ -141,8 +141,7 @@ class WorkloadList:
             place = baseline.controller, changed.node.name if changed.node and baseline.is_per_node else ""
             known, _ = self.returned.get(place, (baseline, record))
             self.returned[place] = replace(baseline, ready=max(baseline.ready, known.ready)), record
-        if back := set(record.baselines) - {item.baseline for item in found}:
-            self._remove(key, back)
+        self._remove(key, set(record.baselines) - {item.baseline for item in found})
         if others := [str(item.baseline.controller) for item in found[1:]]:
             seen += f"; also not back: {join_names(others, limit=2)}"
         since = -math.inf if is_inherited else time.monotonic()
@@ -186,7 +185,7 @@ class WorkloadList:
         """The record may have got other workloads while these were observed."""
         record = self.records.pop(key, None)
         if record and (rest := tuple(baseline for baseline in record.baselines if baseline not in baselines)):
-            self.records[key] = replace(record, baselines=rest)
+            self.records[key] = replace(record, baselines=rest) if baselines else record
 
     async def _store(self, client_pool: ClientPool, record: RecoveryRecord) -> None:
         key = record.name, record.key

@@ -175,10 +175,10 @@ async def test_worker_that_fails_during_the_preflight_delays_other_upgrades(prob
 
 async def test_lease_renewal_during_the_preflight_counts_for_the_first_upgrade(probe, monkeypatch):
     async def preflight(_):
-        probe.leases.assert_awaited()
+        probe.gates.assert_awaited()
         return []
 
-    monkeypatch.setattr(probe, "leases", AsyncMock(return_value=probe.lease_gate))
+    monkeypatch.setattr(probe, "gates", AsyncMock(return_value=probe.node_gates))
     monkeypatch.setattr(UpgradePreflight, "interrupted", AsyncMock(return_value=[]))
     monkeypatch.setattr(UpgradePreflight, "run", preflight)
     (before_upgrade,) = new_rollout(probe).release_gates.before_update

@@ -20,7 +20,6 @@ from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.lease_reader import LeaseReader
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rollout import health
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
@@ -250,12 +249,12 @@ async def test_change_may_end_the_old_lease(lab, name, patch):
 @pytest.mark.parametrize(("seconds_since_start", "waits"), [(0, 1), (600, 0)])
 async def test_renewal_during_the_image_pull_spares_the_first_node_a_wait(lab, monkeypatch, seconds_since_start, waits):
     start = time.monotonic()
-    monkeypatch.setattr(health, "time", Mock(monotonic=lambda: start))
-    monkeypatch.setattr(lease_gate, "time", Mock(monotonic=lambda: start + seconds_since_start))
+    monkeypatch.setattr(lease_gate, "time", Mock(monotonic=lambda: start))
     monkeypatch.setattr(Heartbeat, "age", AsyncMock(return_value=2))
     update = Update(lab)
     node = update.topology.node("cp1")
     leases = (await update.probe.gates()).leases
+    start += seconds_since_start
     with patch.object(LeaseReader, "wait_for_renewal") as wait_for_renewal:
         await leases.record(node)
     assert wait_for_renewal.await_count == waits and leases.is_required(node)
