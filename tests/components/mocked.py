@@ -23,6 +23,7 @@ from talos_stacks.components.testing.mocks import ClusterMocks
 from talos_stacks.components.testing.mocks import plain as plain
 from talos_stacks.components.update import new_cluster
 
+from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig import orphaned_patches
 from talos_stacks.machineconfig.orphaned_patches import load_topologies
@@ -117,6 +118,7 @@ def run_program(
         patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
         patch("talos_stacks.lifecycle.node.node_gates.LeaseGate", lambda *_: AsyncMock()),
         patch("talos_stacks.health.polling.BRIEF_OUTAGE", 0),
+        patch("talos_stacks.lifecycle.rollout.outcome.read_open_records", AsyncMock(return_value=OpenRecords([], {}))),
         patch.object(Rollout, "wait_for_successors", AsyncMock()),
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
         patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
