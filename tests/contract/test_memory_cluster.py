@@ -27,7 +27,7 @@ WITHOUT_RECORDING = {
     *("AddressSpecs", "AdmissionControlConfigs", "AuditPolicyConfigs", "AuthorizationConfigs", "BlockDevices"),
     *("Infos", "KubeletConfigs", "KubeletSecrets", "KubernetesRootSecrets", "KubernetesSecrets", "Members"),
     *("ExtraManifestsConfigs", "Nodenames", "StaticPods", "SystemDisks", "UnattendedInstallStatuses"),
-    *("EtcdSpecs", "StaticPodStatuses"),
+    *("EtcdSpecs", "Rollback", "StaticPodStatuses"),
 }
 NOT_COMPARED = {
     **dict.fromkeys(WITHOUT_RECORDING, "there is no recording of it"),

@@ -31,7 +31,7 @@ def poll(monkeypatch):
     monkeypatch.setattr(kube_vip, "time", SimpleNamespace(monotonic=lambda: clock.now))
 
     async def poll_with(*pods):
-        async def get(path):
+        async def get(path, **_):
             return {"items": pods if path.endswith("/pods") else NODES}
 
         clock.now += 10
