@@ -53,6 +53,14 @@ EXAMPLES = {
         fault=Fault(Effect.UNSCHEDULABLE, ("web",), ("w2",)),
         attempts=(Attempt(Reaction.REVERT),),
     ),
+    "budget-that-protects-crashing-pods": Scenario(
+        workers=2,
+        at_once=1,
+        workloads=(Workload("web", has_budget=True),),
+        kind=Kind.UPGRADE,
+        fault=Fault(Effect.CRASH, ("web",), _NODES, delay=2.5),
+        attempts=(Attempt(Reaction.REVERT),),
+    ),
     "slow-rolling-update": Scenario(
         workers=2,
         at_once=1,

@@ -101,7 +101,9 @@ def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
         if options.talosconfig:
             _warn_about_port_forward(context, node)
         erasure = run_async(
-            lambda: remove_node(membership, context.credentials, print_progress, may_be_dead=is_going_back)
+            lambda: remove_node(
+                membership, context.credentials, print_progress, may_be_dead=is_going_back, is_command=not is_going_back
+            )
         )
         forget_workloads(context, print_progress, node)
         open_work = find_open_work(context, besides=node.name)

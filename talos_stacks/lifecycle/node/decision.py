@@ -23,6 +23,7 @@ class Change:
         settings: The settings that it touches in the machine config.
         is_live: The node stays up.
         is_repair: The node is new or does not work, or the change completes an earlier one.
+        is_planned_removal: An update deletes the Node, and not the command `reset`.
         successor: The node that takes over its DaemonSets, if the change deletes its Node.
     """
 
@@ -32,6 +33,7 @@ class Change:
     is_repair: bool = False
     loss: Loss = Loss.NOTHING
     deletes_node: bool = False
+    is_planned_removal: bool = False
     successor: NodeRef | None = None
 
     @staticmethod
@@ -113,7 +115,7 @@ def _is_damaged(node: Candidate, item: Missing) -> bool:
 def _can_spread(change: Change, item: Missing) -> bool:
     if item.is_node_off and item.baseline.is_per_node:  # Nothing needs a DaemonSet on a node that is off.
         return False
-    if item.is_node_off and item.record.deletes_node and (change.kinds or change.deletes_node):
+    if item.is_node_off and item.record.deletes_node and (change.kinds or change.is_planned_removal):
         return False  # The same update lets the successor join, possibly after this step.
     return not change.is_live or not change.settings.isdisjoint(item.record.settings)
 

@@ -91,13 +91,14 @@ class NodeOutage:
         holds_quorum_lock: bool = False,
         successor: NodeRef | None = None,
         has_cluster: bool = True,
+        is_command: bool = False,
     ) -> None:
         """Set ``holds_quorum_lock`` if the caller has the lock already, because the node goes down after the action.
 
         ``successor`` is the node that takes the place of this one after a removal. Without ``has_cluster``, no control
         plane has etcd, so only the machine's identity is checked.
         """
-        self._has_cluster = has_cluster
+        self._has_cluster, self._is_command = has_cluster, is_command
         self.node = MachineNode(task, client_pool, wait_options)
         self.prior = PriorState()
         self._task, self._machine = task, task.machine
@@ -252,7 +253,8 @@ class NodeOutage:
         is_removal = disruption in _REMOVALS
         keeps_name = not is_removal or (self._successor and self._successor.name == self._machine.name)
         loss = Loss.LOCAL_DATA if keeps_name else Loss.NODE
-        change = Change(loss=loss, deletes_node=is_removal, successor=self._successor)
+        is_planned = is_removal and not self._is_command
+        change = Change(loss=loss, deletes_node=is_removal, is_planned_removal=is_planned, successor=self._successor)
         if disruption is not Disruption.REJOIN:  # The repair of etcd waits for no application.
             await self.gates.wait_for_turn(self._machine, change)
         await self.gates.recovery.record(self._machine, change)

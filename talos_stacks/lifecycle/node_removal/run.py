@@ -69,11 +69,13 @@ async def remove_node(
     report: Report,
     *,
     may_be_dead: bool = True,
+    is_command: bool = False,
     on_reset: ResetListener | None = None,
 ) -> Erasure:
     """Remove the node, or resume its removal. Raises OperationError.
 
     Without ``may_be_dead``, a machine that does not answer keeps its Node and its etcd member, and that is an error.
+    With ``is_command``, the node does not share a batch with those that are erased already.
     """
     credentials = replace(credentials, roster=_expected_machines(membership, credentials.roster))
     if membership.machine.name in os.environ.get(ANSWERING_NODES, "").split():
@@ -81,7 +83,13 @@ async def remove_node(
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials, wait_options)
         removal = _Removal(
-            membership, client_pool, wait_options, alone=alone, may_be_dead=may_be_dead, on_reset=on_reset
+            membership,
+            client_pool,
+            wait_options,
+            alone=alone,
+            may_be_dead=may_be_dead,
+            is_command=is_command,
+            on_reset=on_reset,
         )
         async with contextlib.nullcontext() if alone else _one_at_a_time:
             try:
@@ -159,6 +167,7 @@ class _Removal:
         *,
         alone: bool,
         may_be_dead: bool,
+        is_command: bool = False,
         on_reset: ResetListener | None = None,
     ) -> None:
         self._membership = membership
@@ -170,7 +179,7 @@ class _Removal:
         self._on_reset = on_reset
         self._retires = self._machine.name in membership.retiring
         successor = None if self._retires else self._machine
-        self._outage = NodeOutage(membership, client_pool, wait_options, successor=successor)
+        self._outage = NodeOutage(membership, client_pool, wait_options, successor=successor, is_command=is_command)
         self._node = self._outage.node
         self._etcd_member = EtcdMembership(membership, client_pool, wait_options)
         self._reset_boot_id = ""  # the boot ID at the time of the reset request

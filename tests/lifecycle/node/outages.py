@@ -40,6 +40,7 @@ _OPERATIONS = {
 every_operation = pytest.mark.parametrize("operation", tuple(_OPERATIONS))
 """The operations on a Talos machine."""
 _OPERATIONS["kubeadm"] = (remove_kubeadm_machine, KubeadmRemoval, {})
+_OPERATIONS["reset"] = (partial(remove_node, is_command=True), *_OPERATIONS["removal"][1:])
 
 
 async def run(memory, operation, name, **fields):

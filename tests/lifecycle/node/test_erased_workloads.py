@@ -1,5 +1,7 @@
 """The workloads of a node that is erased have to come back elsewhere, or on its successor."""
 
+import asyncio
+
 import pytest
 
 from talos_stacks.clients.talos import NotReady
@@ -105,6 +107,15 @@ async def test_replacements_of_one_batch_do_not_wait_for_each_other(memory):
     memory.workloads.broken.clear()
     await gate.finish(gate.changed)
     assert records(memory) == []
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
+async def test_second_reset_waits_for_pods_that_have_found_no_other_node(memory, kind):
+    memory.workloads.add("shop", kind)
+    await run(memory, "removal", "w1")
+    (result,) = await asyncio.gather(run(memory, "reset", "w2"), return_exceptions=True)
+    assert ("w2 was not changed" in str(result)) is (kind == "Deployment")
+    assert ("w2" in memory.kubernetes.nodes) is (kind == "Deployment")
 
 
 async def test_record_of_a_node_that_was_reset_goes_when_the_node_leaves_the_stack(memory):
