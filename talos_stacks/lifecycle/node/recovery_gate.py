@@ -292,9 +292,8 @@ class RecoveryGate:
         await self._read(client_pool, wait_options, machine)
         async with self._lock:
             if request > self._answered_requests:
-                requests, look = self._requests, partial(self._list.look, client_pool)
-                missing = await poll_until(self._subject(machine), look, wait_options)
-                self._last_look = [item for item in missing if not self._is_excused(item.record)]
+                requests, look = self._requests, partial(self._list.look, client_pool, self._excused)
+                self._last_look = await poll_until(self._subject(machine), look, wait_options)
                 self._answered_requests, self._shared_until = requests, time.monotonic() + _SHARED_LOOK_SECONDS
             return self._last_look
 
@@ -354,9 +353,6 @@ class RecoveryGate:
             if other.address != machine.address and (node := await nodes.node_at(api, other.address, other.name)):
                 return node.name
         return ""
-
-    def _is_excused(self, record: RecoveryRecord) -> bool:
-        return record.machine is not None and record.machine.name in self._excused
 
     def _subject(self, machine: Addressable | None) -> NodeRef:
         return NodeRef.of(machine or self._list.control_planes[-1])

@@ -68,7 +68,7 @@ class WorkloadList:
         found = {(record.name, record.key): record for node in listed for record in records_on(node)}
         for key in sorted(found.keys() | self._stored.keys()):
             record = found.get(key)
-            if key[0] in self.changing or self._stored.get(key) == (record and record.text):
+            if key[0] in self.changing or self._stored.get(key, "") == (record.text if record else ""):
                 continue
             self.records.pop(key, None)
             self._stored.pop(key, None)
@@ -106,8 +106,8 @@ class WorkloadList:
             self.records[key] = self.history.added_to(left, missing)
         await self._store(client_pool, record)
 
-    async def look(self, client_pool: ClientPool) -> list[Missing] | Unmet:
-        """Observe all workloads, also those that had come back."""
+    async def look(self, client_pool: ClientPool, excused: Collection[str] = ()) -> list[Missing] | Unmet:
+        """Observe all workloads, also those that had come back, but not those of the ``excused`` nodes."""
         try:
             has_entries = self.returned or self.changing
             relapsed = await self._reopen_relapses(await self.api(client_pool)) if has_entries else set()
@@ -116,6 +116,8 @@ class WorkloadList:
             return Unmet(describe_error(error), hint, "Kubernetes to list the workloads of the changed nodes")
         missing = []
         for key, record in list(self.records.items()):
+            if record.machine and record.machine.name in excused:
+                continue
             missing += (own := await self.observe(client_pool, key))
             await (self.end(client_pool, record, own) if key in relapsed else self._store(client_pool, record))
         return missing
