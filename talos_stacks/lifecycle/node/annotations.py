@@ -17,6 +17,7 @@ SOAK = "talos-stacks.dev/soak"
 UNVERIFIED = "talos-stacks.dev/unverified"
 WORKLOADS = "talos-stacks.dev/workloads"
 CNI_SWITCH = "talos-stacks.dev/cni-switch"
+CNI_BOOT = "talos-stacks.dev/cni-boot"
 COMMAND = "talos-stacks.dev/command"
 _COMMAND_LIFETIME = 24 * 3600
 """Seconds after which the same command is a new request, and no longer resumes an interrupted one."""

@@ -126,7 +126,7 @@ class RecoveryRecord:
 def records_on(node: Node) -> Iterator[RecoveryRecord]:
     """Yield the valid records in a Node's annotations."""
     for key, text in node.annotations.items():
-        if key.startswith(WORKLOADS) and (record := _parse(node.name, text)) and record.key == key:
+        if key.startswith(WORKLOADS) and (record := parse_record(node.name, text)) and record.key == key:
             yield record
 
 
@@ -136,7 +136,8 @@ async def find_listed_workloads(client: Client) -> set[Reference]:
     return {baseline.controller for record in records for baseline in record.baselines}
 
 
-def _parse(holder: str, text: str) -> RecoveryRecord | None:
+def parse_record(holder: str, text: str) -> RecoveryRecord | None:
+    """Return the record in an annotation of the Node ``holder``, or None if it is invalid."""
     try:
         fields = json.loads(text)
         workloads = fields["workloads"]

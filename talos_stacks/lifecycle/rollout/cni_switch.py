@@ -5,9 +5,7 @@ therefore notes the workloads of all nodes first, in an annotation that no gate 
 notes become ordinary records of the workload check. The outage ends with those reboots, even if the waiver stays.
 """
 
-import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeVar, get_args
 
@@ -18,10 +16,10 @@ from talos_stacks.health.polling import WaitOptions, warn
 from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
 from talos_stacks.health.workload.baseline import Loss, read_baselines
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import CNI_SWITCH, WORKLOADS
+from talos_stacks.lifecycle.node.annotations import CNI_BOOT, CNI_SWITCH, WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.node_gates import NodeGates
-from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, records_on
+from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, parse_record
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
@@ -32,14 +30,6 @@ T = TypeVar("T")
 _Nodes = Mapping[NodeRef, Node]
 _NO_ANSWER = "unknown"
 """The boot ID of a machine that does not answer. It never counts as the same boot, so it prolongs no outage."""
-
-
-@dataclass(frozen=True)
-class _Note:
-    """A Node's record from before the switch. ``boot`` is its boot ID at the end of the update, and empty before."""
-
-    record: str
-    boot: str = ""
 
 
 class CniSwitch:
@@ -61,7 +51,7 @@ class CniSwitch:
                 for machine, node in found.items():
                     await self._note_workloads(api, machine, node)
                 return True
-            if any(not note.boot for note in _notes(found).values()):
+            if _without_boot(found):
                 return True
             await self._end_after_last_reboot(api, found)
             return False
@@ -72,15 +62,12 @@ class CniSwitch:
         """Note which boots have to end, and warn about them. Raises NotReady and OperationError."""
 
         async def note_boots(api: Client, found: _Nodes) -> None:
-            notes = _notes(found)
-            for machine, note in notes.items():
-                if not note.boot:
-                    notes[machine] = replace(note, boot=await self._boot_of(machine))
-                    await nodes.annotate(api, found[machine].name, {CNI_SWITCH: json.dumps(vars(notes[machine]))})
-            self._warn_about(await self._find_old_boots(notes))
+            for machine in _without_boot(found):
+                await nodes.annotate(api, found[machine].name, {CNI_BOOT: await self._boot_of(machine)})
 
         if self._is_waived:
             await self._with_nodes(note_boots, self._wait_options)
+            await self._warn_unless_ended()
 
     async def begin_reboots(self) -> Topology:
         """Return the topology for the gates of `reboot`."""
@@ -93,19 +80,22 @@ class CniSwitch:
 
     async def finish_reboots(self) -> None:
         """After the last node, wait for the workloads from before the switch. Raises NotReady and OperationError."""
-        if not self._is_rebooting:
-            return
+        if self._is_rebooting and await self._warn_unless_ended():
+            check = health_checks_of(self._topology).workloads
+            gates = NodeGates(self._topology.controlplanes, self._credentials, self._wait_options, check)
+            await gates.recovery.finish([node.name for node in self._topology.nodes])
+
+    async def _warn_unless_ended(self) -> bool:
+        """Return whether the outage has ended."""
         if left := await self._with_nodes(self._end_after_last_reboot, self._wait_options):
-            self._warn_about(left)
-            return
-        check = health_checks_of(self._topology).workloads
-        gates = NodeGates(self._topology.controlplanes, self._credentials, self._wait_options, check)
-        await gates.recovery.finish([node.name for node in self._topology.nodes])
+            outage = "applications may be down, and are not checked, until these nodes have rebooted for the new CNI"
+            warn(self._wait_options.report, f"{outage}: {join_names(left, limit=5)}")
+        return not left
 
     async def _topology_for(self, is_accepted: Callable[[Client, _Nodes], Awaitable[bool]]) -> Topology:
         """If Kubernetes is down, the operation may be its repair, and continues with all checks."""
         try:
-            if self._is_waived and await self._with_nodes(is_accepted, replace(QUICK_PROBE, report=lambda _: None)):
+            if self._is_waived and await self._with_nodes(is_accepted, QUICK_PROBE):
                 return _without_checks(self._whole)
         except (NotReady, OperationError) as error:
             warn(self._wait_options.report, f"workloads are checked although {CNI_CHANGE} is waived: {error}")
@@ -138,24 +128,23 @@ class CniSwitch:
             settings=frozenset(),
             baselines=tuple(baselines),
         )
-        for earlier in _records(node):
-            record = record.including(earlier)
-        await nodes.annotate(api, node.name, {CNI_SWITCH: json.dumps(vars(_Note(record.text))), WORKLOADS: None})
+        text = record.including(_whole_record(node)).text
+        await nodes.annotate(api, node.name, {CNI_SWITCH: text, CNI_BOOT: None, WORKLOADS: None})
 
     async def _end_after_last_reboot(self, api: Client, found: _Nodes) -> Sequence[str]:
         """Return the nodes that have yet to reboot. If there are none, hand the notes over to the workload check."""
-        notes = _notes(found)
-        if left := await self._find_old_boots(notes):
+        noted = {machine: node for machine, node in found.items() if CNI_SWITCH in node.annotations}
+        if left := [machine.name for machine, node in noted.items() if await self._must_reboot(machine, node)]:
             return left
-        for node in (found[machine] for machine in notes):
-            records = _records(node)
-            text = records[0].including(records[-1]).text if records else None
-            await nodes.annotate(api, node.name, {CNI_SWITCH: None, WORKLOADS: text})
+        for node in noted.values():
+            record = _whole_record(node)
+            text = record.text if record else None
+            await nodes.annotate(api, node.name, {CNI_SWITCH: None, CNI_BOOT: None, WORKLOADS: text})
         return []
 
-    async def _find_old_boots(self, notes: Mapping[NodeRef, _Note]) -> Sequence[str]:
-        known = {machine: note.boot for machine, note in notes.items() if note.boot != _NO_ANSWER}
-        return [machine.name for machine, boot in known.items() if not boot or boot == await self._boot_of(machine)]
+    async def _must_reboot(self, machine: NodeRef, node: Node) -> bool:
+        boot = node.annotations.get(CNI_BOOT)
+        return boot is None or (boot != _NO_ANSWER and boot == await self._boot_of(machine))
 
     async def _boot_of(self, machine: NodeRef) -> str:
         async with NODE_PROBE.client_pool(self._credentials) as client_pool:
@@ -164,28 +153,17 @@ class CniSwitch:
             except TalosError:
                 return _NO_ANSWER
 
-    def _warn_about(self, left: Sequence[str]) -> None:
-        if left:
-            outage = "applications may be down, and are not checked, until these nodes have rebooted for the new CNI"
-            warn(self._wait_options.report, f"{outage}: {join_names(left, limit=5)}")
+
+def _without_boot(found: _Nodes) -> list[NodeRef]:
+    """Return the nodes whose switch has begun in an update that has not finished."""
+    noted = (machine for machine, node in found.items() if CNI_SWITCH in node.annotations)
+    return [machine for machine in noted if CNI_BOOT not in found[machine].annotations]
 
 
-def _notes(found: _Nodes) -> dict[NodeRef, _Note]:
-    return {machine: note for machine, node in found.items() if (note := _note_on(node))}
-
-
-def _note_on(node: Node) -> _Note | None:
-    try:
-        return _Note(**json.loads(node.annotations[CNI_SWITCH]))
-    except (LookupError, ValueError, TypeError):
-        return None
-
-
-def _records(node: Node) -> list[RecoveryRecord]:
-    """Return the record in a Node's note and its ordinary one, as far as it has them."""
-    note = _note_on(node)
-    noted = records_on(replace(node, annotations={WORKLOADS: note.record})) if note else ()
-    return [*noted, *(record for record in records_on(node) if record.key == WORKLOADS)]
+def _whole_record(node: Node) -> RecoveryRecord | None:
+    """Return the record in a Node's note, together with its ordinary one."""
+    noted, ordinary = (parse_record(node.name, node.annotations.get(key, "")) for key in (CNI_SWITCH, WORKLOADS))
+    return noted.including(ordinary) if noted else ordinary
 
 
 def _without_checks(topology: Topology) -> Topology:
