@@ -61,6 +61,15 @@ EXAMPLES = {
         fault=Fault(Effect.CRASH, ("web",), _NODES, delay=2.5),
         attempts=(Attempt(Reaction.REVERT),),
     ),
+    "crash-while-another-node-dies": Scenario(
+        workers=4,
+        at_once=2,
+        workloads=(Workload("web", avoids=("w3", "w4")), Workload("team", replicas=4, one_per_node=False)),
+        kind=Kind.CONFIG,
+        fault=Fault(Effect.CRASH, ("web",), _NODES, delay=2.5),
+        attempts=(Attempt(Reaction.CONTINUE),),
+        event=Event(Incident.DEATH, "w4", step=3),
+    ),
     "slow-rolling-update": Scenario(
         workers=2,
         at_once=1,
