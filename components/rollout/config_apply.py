@@ -4,8 +4,7 @@ import pulumi
 
 from talos_stacks.deployed.state import ConfigImages
 from talos_stacks.health import vip
-from talos_stacks.lifecycle.node.spec import NodeRef, Outage
-from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.diff import parse_documents
@@ -106,7 +105,7 @@ class ConfigHooks(NodeHooks):
         node = operation.node
         mode = self._topology.rollout.apply_mode
         is_new = await self._probe.wait_for_response(node)
-        task = Outage(**outage_fields(self._topology, node, self._control_planes))
+        task = self._outage(node)
         credentials = await self._credentials()
         change = ConfigChange(task, operation.config, credentials, self._wait_options, has_cluster=has_cluster)
         talos = self._topology.talos_of(node)

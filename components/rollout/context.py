@@ -10,6 +10,8 @@ from talos_stacks import progress
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
+from talos_stacks.lifecycle.node.spec import Outage
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -51,6 +53,10 @@ class RolloutPart:
     """The base class of the gates and steps that the hooks of an update run."""
 
     def __init__(self, context: RolloutContext) -> None:
+        self._context = context
         self._topology, self._control_planes = context.topology, context.control_planes
         self._credentials, self._wait_options = context.credentials, context.wait_options
         self._state, self._registry, self._schematics = context.state, context.registry, context.schematics
+
+    def _outage(self, node: Node) -> Outage:
+        return Outage(**outage_fields(self._topology, node, self._control_planes))

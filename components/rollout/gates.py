@@ -32,7 +32,6 @@ class Gates(RolloutPart):
     def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
         super().__init__(context)
         topology = context.topology
-        self._context = context
         self.probe = probe
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
         present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)

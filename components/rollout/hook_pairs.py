@@ -35,7 +35,7 @@ class HookPairs(RolloutPart):
 
     def __init__(self, context: RolloutContext, planner: Planner, gates: Gates, time_limit: TimeLimit) -> None:
         super().__init__(context)
-        self._context = context
+        self.context = context
         self.planner = planner
         self.gates = gates
         self.time_limit = time_limit

@@ -120,9 +120,8 @@ class Rollout:
         self.planner = Planner(topology, state, self.registry, replaced, growing)
         # A held control plane counts for quorum as a leaving one does, and no gate waits for its health.
         exempt = [*leaving, *(node for node in topology.controlplanes if node not in changing.nodes)]
-        blank = blank_machines(changing, state.configured)
         is_half_created = state.memberships and not state.is_bootstrapped
-        without_etcd = blank if is_half_created else ()
+        without_etcd = blank_machines(changing, state.configured) if is_half_created else ()
         self.probe = probe or HealthProbe(
             changing,
             exempt,
@@ -151,9 +150,9 @@ class Rollout:
         self.time_limit = TimeLimit(context, self.planner, deadline)
         self._pairs = pairs = HookPairs(context, self.planner, self._gates, self.time_limit)
         self._preparation = preparation = Preparation(context, pairs, topology, leaving)
-        self._machines = MachineHooks(context, pairs, preparation, power or PowerBehavior(), blank)
-        self._upgrades = UpgradeHooks(context, pairs, preparation)
-        self._configs = ConfigHooks(context, pairs, preparation)
+        self._machines = MachineHooks(pairs, preparation, power or PowerBehavior())
+        self._upgrades = UpgradeHooks(pairs, preparation)
+        self._configs = ConfigHooks(pairs, preparation)
 
     @cached_property
     def machine_gates(self) -> pulumi.ResourceHookBinding:
@@ -200,7 +199,7 @@ class Rollout:
 
     def server_gate(self, trust: NodeTrust, config: pulumi.Config) -> ServerGate:
         """Return the gate that boots servers through their BMCs."""
-        return ServerGate(self._context, self.probe, self._gates.hardware, trust, config)
+        return ServerGate(self._context, self._gates, trust, config)
 
     def migration_start_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm migration writes the stack's Secrets, which is its first change."""

@@ -1,6 +1,6 @@
 """The hooks around a change that a platform's provider makes to a node's machine."""
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -10,8 +10,7 @@ import pulumi
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.quorum import is_outage_accepted
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
@@ -20,7 +19,6 @@ from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node
 from talos_stacks.utilities.once import Once
 
-from .context import RolloutContext
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
 from .registry import wait_for_steps
@@ -54,22 +52,14 @@ class PowerBehavior:
 class MachineHooks(NodeHooks):
     """Drains and shuts down a node before its platform powers the machine off."""
 
-    def __init__(
-        self,
-        context: RolloutContext,
-        pairs: HookPairs,
-        preparation: Preparation,
-        power: PowerBehavior,
-        blank_machines: Collection[str],
-    ) -> None:
-        """``blank_machines`` names the VMs that the state has no config for."""
-        super().__init__(context, pairs, preparation)
+    def __init__(self, pairs: HookPairs, preparation: Preparation, power: PowerBehavior) -> None:
+        super().__init__(pairs, preparation)
         self._power = power
-        self._blank_machines = blank_machines
-        self._growing = context.growing
+        self._blank_machines = blank_machines(self._topology, self._state.configured)
+        self._growing = self._context.growing
         self._updated: set[str] = set()
         self._started: list[Node] = []  # the stopped control planes that change without a slot
-        self._grown = {name: Once(partial(self._grow_without_update, name)) for name in context.growing}
+        self._grown = {name: Once(partial(self._grow_without_update, name)) for name in self._growing}
 
     async def grow_volumes(self, node: Node) -> None:
         """Reboot a node for disks that are resources of their own, or that an interrupted update has resized."""
@@ -192,7 +182,7 @@ class MachineHooks(NodeHooks):
     async def _growth(self, operation: NodeOperation) -> "VolumeGrowth":
         from talos_stacks.lifecycle.node.growth import VolumeGrowth
 
-        task = Outage(**outage_fields(self._topology, operation.node, self._control_planes))
+        task = self._outage(operation.node)
         if operation.prior.was_serving:  # The checks have passed before the drain, and need not pass without the node.
             task = replace(task, health_checks=task.health_checks.passed())
         disk_sizes = self._growing[operation.node.name]
@@ -238,7 +228,7 @@ class MachineHooks(NodeHooks):
         if self._power.is_kept_running and await self._power.is_kept_running(node.name):
             shut_down = False
         operation.prior = await prepare_power_off(
-            Outage(**outage_fields(self._topology, node, self._control_planes)),
+            self._outage(node),
             await self._credentials(),
             self._wait_options.report,
             shut_down=shut_down,

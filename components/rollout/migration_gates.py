@@ -36,7 +36,6 @@ class MigrationGates(RolloutPart):
 
     def __init__(self, context: RolloutContext) -> None:
         super().__init__(context)
-        self._context = context
         kubeadm_nodes = self._topology.kubeadm.nodes if self._topology.kubeadm else ()
         self._removed = [node for node in kubeadm_nodes if node.name in self._state.removed_kubeadm_nodes]
         self._kubeadm_addresses = [str(node.address) for node in self._control_planes if not has_talos(node)]

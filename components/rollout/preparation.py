@@ -133,8 +133,8 @@ class Preparation(RolloutPart):
 class NodeHooks(RolloutPart):
     """The base class of the hooks around one kind of change. They describe an operation, and supply its action."""
 
-    def __init__(self, context: RolloutContext, pairs: HookPairs, preparation: Preparation) -> None:
-        super().__init__(context)
+    def __init__(self, pairs: HookPairs, preparation: Preparation) -> None:
+        super().__init__(pairs.context)
         self._pairs = pairs
         self._preparation = preparation
         self._gates = pairs.gates

@@ -12,7 +12,6 @@ from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import label
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.servers.spec import describe_boot
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import platform_secrets
@@ -21,7 +20,7 @@ from talos_stacks.utilities.once import Once
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart
-from .hardware_gate import HardwareGate
+from .gates import Gates
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.servers.run import ServerControl  # needs sushy, and no preview contacts a BMC
@@ -33,17 +32,10 @@ class ServerGate(RolloutPart):
     Only a node that may get a config in maintenance mode is ever booted. The BMC of a running node is not contacted.
     """
 
-    def __init__(
-        self,
-        context: RolloutContext,
-        probe: HealthProbe,
-        hardware: HardwareGate,
-        trust: NodeTrust,
-        config: pulumi.Config,
-    ) -> None:
+    def __init__(self, context: RolloutContext, gates: Gates, trust: NodeTrust, config: pulumi.Config) -> None:
         """``config`` has the credentials of the BMCs."""
         super().__init__(context)
-        self._probe, self._hardware, self._trust, self._config = probe, hardware, trust, config
+        self._probe, self._hardware, self._trust, self._config = gates.probe, gates.hardware, trust, config
         self._nodes = [node for node in self._topology.nodes if bmc_of(node)]
         new = [node for node in self._nodes if node.name not in self._state.configured]
         self._announced = [node for node in new if trust.is_unconfigured(node)]

@@ -18,7 +18,6 @@ from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.early_config import MARK, running_early_config, unstage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
-from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.compare import early_config
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
@@ -169,9 +168,6 @@ class SharedDrain(RolloutPart):
         for_any_change = self._topology.rollout.apply_mode == "reboot"
         await change.reboot_if_needed(self._topology.talos_of(node), for_any_change=for_any_change)
         return change
-
-    def _outage(self, node: Node) -> Outage:
-        return Outage(**outage_fields(self._topology, node, self._control_planes))
 
 
 def _within(operation: NodeOperation, task: T) -> T:

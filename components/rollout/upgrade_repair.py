@@ -7,8 +7,6 @@ import pulumi
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, PROXY
 from talos_stacks.health.polling import all_of, label
-from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
@@ -48,7 +46,7 @@ class UpgradeRepair(RolloutPart):
         node = operation.node
         if await self._probe.is_ready(node) and not await self._probe.find_unhealthy([node]):
             return  # It has recovered since the plan, so it is upgraded like any other node, behind the gates.
-        task = Outage(**outage_fields(self._topology, node, self._control_planes))
+        task = self._outage(node)
         await roll_back(task, self._state.releases[node.name], await self._credentials(), self._wait_options.report)
 
     async def _correct_unhealthy(self) -> None:

@@ -1,9 +1,5 @@
 """The checks of the workload at the end of an update."""
 
-import contextlib
-from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING
-
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
@@ -14,9 +10,6 @@ from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
 
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode  # not needed in a preview
-
 
 class WorkloadGate(RolloutPart):
     """Runs the checks that no node's own gates can finish."""
@@ -24,7 +17,6 @@ class WorkloadGate(RolloutPart):
     def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
         super().__init__(context)
         self._probe = probe
-        self._held = context.held
         self._replaced: list[Node] = []
 
     def record_join(self, node: Node) -> None:
@@ -42,13 +34,12 @@ class WorkloadGate(RolloutPart):
         try:
             if self._state.has_cluster(self._topology):
                 recovery = (await self._probe.gates()).recovery
-                members = {*self._held, *(node.name for node in self._topology.nodes)}
+                members = {*self._context.held, *(node.name for node in self._topology.nodes)}
                 # A retirement follows this wait, and may be what repairs the damage of an earlier update.
                 will_retire = any(node.name in self._state.memberships for node in self._topology.retiring)
                 await recovery.finish(recovery.changed if will_retire else None, members)
             if self._replaced and not await self._probe.find_unhealthy(self._topology.nodes):
-                async with self._machine_node(self._replaced[-1]) as machine_node:
-                    await machine_node.wait_for_workload()
+                await self._wait_for_workload(self._replaced[-1])
         except NotReady as error:
             raise pulumi.RunError(str(error)) from None
 
@@ -60,10 +51,9 @@ class WorkloadGate(RolloutPart):
         for message, hint in await describe_erased_disks(control_planes, await self._credentials(), replaced):
             pulumi.log.warn(f"{message}; {hint}")
 
-    @contextlib.asynccontextmanager
-    async def _machine_node(self, node: Node) -> AsyncIterator["MachineNode"]:
-        from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+    async def _wait_for_workload(self, node: Node) -> None:
+        from talos_stacks.lifecycle.node.kubernetes_node import MachineNode  # not needed in a preview
 
         task = NodeTask(**task_fields(self._topology, node, self._control_planes))
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
-            yield MachineNode(task, client_pool, self._wait_options)
+            await MachineNode(task, client_pool, self._wait_options).wait_for_workload()
