@@ -153,6 +153,10 @@ class Rollout:
         self._machines = MachineHooks(pairs, preparation, power or PowerBehavior())
         self._upgrades = UpgradeHooks(pairs, preparation)
         self._configs = ConfigHooks(pairs, preparation)
+        self.etcd_exists = preparation.etcd_exists
+        self.remove_leftover_cordons = preparation.remove_leftover_cordons
+        self.grow_volumes = self._machines.grow_volumes
+        self.check_no_node_reverted = self._gates.migration.check_no_node_reverted
 
     @cached_property
     def machine_gates(self) -> pulumi.ResourceHookBinding:
@@ -231,27 +235,15 @@ class Rollout:
         hook = pulumi.ResourceHook("remove dead nodes", lambda _: self._preparation.remove_dead_nodes())
         return pulumi.ResourceHookBinding(before_create=[hook], before_update=[hook])
 
-    def cluster_gate(
-        self, then: Callable[[Credentials, WaitOptions], Awaitable[None]] | None = None
-    ) -> pulumi.ResourceHookBinding:
+    def cluster_gate(self, then: Callable[[Credentials, WaitOptions], Awaitable[None]]) -> pulumi.ResourceHookBinding:
         """Return the gate that holds back a new cluster's kubeconfig until it is healthy and ``then`` passes."""
 
         async def wait(_: pulumi.ResourceHookArgs) -> None:
             await self.probe.wait_for_cluster()
             await self._gates.effects.wait_for_new_cluster()
-            if then:
-                await then(await self._credentials(), self._wait_options)
+            await then(await self._credentials(), self._wait_options)
 
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("wait for cluster health", wait)])
-
-    async def etcd_exists(self) -> bool | None:
-        """Return whether the cluster has etcd, or None if that is unknown. The nodes are queried once per update.
-
-        Only True holds back a first config, because the nodes of a new cluster are still booting. Only False lets a
-        change pass without a slot, because an unreachable cluster may be running. During a kubeadm migration the result
-        is always True, and ``pulumi.RunError`` is raised if a node was reverted to kubeadm.
-        """
-        return await self._preparation.etcd_exists()
 
     async def wait_for_predecessors(self, node: Node, *, is_upgrade: bool) -> None:
         """Wait for the nodes that go before this one, as its gate will, but without occupying a Pulumi step."""
@@ -259,22 +251,10 @@ class Rollout:
         change = NodeChange(nodes=await self.planner.changing_nodes())
         await self._gates.scheduler.wait_for_predecessors(node, interrupted, change)
 
-    async def grow_volumes(self, node: Node) -> None:
-        """Reboot a node for its larger disks once the platform has resized them, unless its machine's update has."""
-        await self._machines.grow_volumes(node)
-
     async def goes_first(self, node: Node) -> bool:
         """Return whether a worker is unhealthy, half done or yet to join, and so does not wait for earlier zones."""
         interrupted = await self._preparation.interrupted()
         return await self._gates.scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
-
-    async def remove_leftover_cordons(self, *, is_early: bool = False) -> bool:
-        """Uncordon the nodes that an earlier run left drained. Call this early, and once every node has finished."""
-        return await self._preparation.remove_leftover_cordons(is_early=is_early)
-
-    async def check_no_node_reverted(self) -> None:
-        """Raise ``pulumi.RunError`` if a migrated node went back to kubeadm, even if the update changed no node."""
-        await self._gates.migration.check_no_node_reverted()
 
     async def wait_for_successors(self) -> None:
         """In a kubeadm migration, raise ``pulumi.RunError`` unless every node that has joined can take pods.

@@ -39,7 +39,8 @@ class MigrationGates(RolloutPart):
         kubeadm_nodes = self._topology.kubeadm.nodes if self._topology.kubeadm else ()
         self._removed = [node for node in kubeadm_nodes if node.name in self._state.removed_kubeadm_nodes]
         self._kubeadm_addresses = [str(node.address) for node in self._control_planes if not has_talos(node)]
-        self._checked = Once(self._check_no_node_reverted)
+        self.check_no_node_reverted = Once(self._check_no_node_reverted)
+        """Raises ``pulumi.RunError`` if a removed kubeadm node is back in the cluster."""
         self._started = Once(self._start)
 
     @cached_property
@@ -49,10 +50,6 @@ class MigrationGates(RolloutPart):
 
         assert self._topology.migration  # noqa: S101 - callers check that
         return SuccessorGate(self._context, self._topology.migration)
-
-    async def check_no_node_reverted(self) -> None:
-        """Raise ``pulumi.RunError`` if a removed kubeadm node is back in the cluster."""
-        await self._checked()
 
     async def start(self) -> None:
         """Run the preflight, unless an earlier update passed it, and take an etcd snapshot.

@@ -33,14 +33,19 @@ class Preparation(RolloutPart):
         self.retiring = [node for node in whole.retiring if node in leaving or node.name in self._state.memberships]
         """The retiring nodes that may still be in the cluster."""
         self._etcd_exists = Once(self._gates.probe.etcd_exists)
-        self._cluster_prepared = Once(self._prepare_cluster)
+        self.prepare_cluster = Once(self._prepare_cluster)
+        """Opens the firewalls for the joining nodes, and removes the dead retiring ones."""
         self._nodes_repaired = Once(self._repair_nodes)
         self._installers_can_be_pulled = Once(partial(self._apply_pull_settings, StepKind.UPGRADE))
         self._uncordoning = asyncio.Lock()
         self._has_started_upgrades = False
 
     async def etcd_exists(self) -> bool | None:
-        """Return whether the cluster has etcd, or None if that is unknown. A kubeadm cluster always has it.
+        """Return whether the cluster has etcd, or None if that is unknown. The nodes are queried once per update.
+
+        Only True holds back a first config, because the nodes of a new cluster are still booting. Only False lets a
+        change pass without a slot, because an unreachable cluster may be running. A kubeadm cluster always has etcd,
+        but ``pulumi.RunError`` is raised if a node was reverted to kubeadm.
 
         If a first update has failed before the bootstrap, a silent control plane counts as having none. Its gates would
         wait for a healthy cluster, and the bootstrap follows them. The bootstrap itself assumes nothing.
@@ -55,10 +60,6 @@ class Preparation(RolloutPart):
     async def interrupted(self) -> Sequence[str]:
         """Return the nodes that an interrupted update has drained."""
         return await self._preflight.interrupted()
-
-    async def prepare_cluster(self) -> None:
-        """Open the firewalls for the joining nodes, and remove the dead retiring ones."""
-        await self._cluster_prepared()
 
     async def wait_for_removals(self, changing: Node) -> None:
         """Wait until replaced control planes have left etcd, because two going down at once could cost quorum.
@@ -90,14 +91,14 @@ class Preparation(RolloutPart):
         await self._nodes_repaired()
         await self._apply_pull_settings(StepKind.KUBERNETES)
 
-    async def remove_leftover_cordons(self, *, is_early: bool) -> bool:
-        """Uncordon the nodes that an earlier run left drained. Return False if an attempt did not reach Kubernetes."""
+    async def remove_leftover_cordons(self, *, is_early: bool = False) -> None:
+        """Uncordon the nodes that an earlier run left drained. Call this early, and once every node has finished."""
         from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 
         async with self._uncordoning:
             if is_early and not await self.interrupted():  # which also remembers who goes first
-                return True
-            return await remove_leftover_cordons(
+                return
+            await remove_leftover_cordons(
                 {str(node.address) for node in self._topology.nodes},
                 [NodeRef.of(node) for node in self._control_planes],
                 await self._credentials(),
