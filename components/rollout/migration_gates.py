@@ -136,15 +136,7 @@ class MigrationGates(RolloutPart):
         from .migration_preflight import repeat_preflight  # not needed in a preview
 
         if await self.successors.save_labels(node, old):  # Without its Node, the machine has nothing left to lose.
-            servers = self.successors.api_servers(node)
-            await repeat_preflight(
-                self._topology,
-                old,
-                servers,
-                await self._credentials(),
-                self._wait_options,
-                self._context.security_groups,
-            )
+            await repeat_preflight(self._context, old, self.successors.api_servers(node))
 
     async def _check_no_node_reverted(self) -> None:
         from .reverted_nodes import reject_reverted_nodes  # not needed in a preview
@@ -158,9 +150,7 @@ class MigrationGates(RolloutPart):
         await self.check_no_node_reverted()
         kubeadm_first = [NodeRef.of(node) for node in sorted(self._control_planes, key=has_talos)]
         credentials = await self._credentials()
-        async with require_preflight(
-            self._topology, kubeadm_first, credentials, self._wait_options, self._context.security_groups
-        ):
+        async with require_preflight(self._context, kubeadm_first):
             await back_up_etcd(
                 self._topology, self._control_planes, credentials, self._wait_options, before="migration"
             )

@@ -7,7 +7,7 @@ import pulumi
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node
 
@@ -31,8 +31,7 @@ async def reject_reverted_nodes(
     """
     machines = [NodeRef.of(node) for node in control_planes]
     try:
-        async with _WAIT.client_pool(credentials) as client_pool:
-            client = await ready_api(client_pool, machines, machines[0], _WAIT)
+        async with any_api(machines, credentials, _WAIT) as client:
             non_talos = [node for node in await nodes.nodes(client) if node.is_foreign]
     except (NotReady, KubernetesError) as error:
         pulumi.log.warn(f"cannot check whether a migrated node has gone back to kubeadm: {error}")

@@ -69,7 +69,7 @@ async def test_preflight_and_snapshot_run_once_per_update(monkeypatch):
     steps = []
 
     @contextlib.asynccontextmanager
-    async def require_preflight(topology, control_planes, *_):
+    async def require_preflight(context, control_planes):
         steps.append(f"preflight through {control_planes[0].name}")
         yield
 

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.rollout import migration_preflight
+from talos_stacks.components.rollout.context import RolloutContext
 
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
@@ -38,16 +39,20 @@ def namespace(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     async def certificates(_: object) -> dict[str, str]:
         return {}
 
-    monkeypatch.setattr(migration_preflight, "ready_api", ready_api)
+    monkeypatch.setattr(kubernetes_node, "ready_api", ready_api)
     monkeypatch.setattr(migration_preflight.https, "certificates", certificates)
     monkeypatch.setattr(migration_preflight, "project_folder", lambda: golden.CORP.parent)
     return kube_system
 
 
+def context_of(topology, groups=None):
+    return RolloutContext(topology, (), AsyncMock(return_value=CREDENTIALS), WaitOptions(), security_groups=groups)
+
+
 async def start_migration(migrated: list[str], **kubeadm: Any) -> None:
     """Append to ``migrated`` if the preflight passes."""
     topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(kubeadm)))
-    async with migration_preflight.require_preflight(topology, [CONTROL_PLANE], CREDENTIALS, WaitOptions()):
+    async with migration_preflight.require_preflight(context_of(topology), [CONTROL_PLANE]):
         migrated.append("node")
 
 
@@ -77,7 +82,7 @@ async def test_only_cloud_security_groups_limit_the_cni(
     plans: list[MigrationTarget] = []
     monkeypatch.setattr(migration_preflight, "preflight", lambda _, plan, *__: plans.append(plan))
     monkeypatch.setattr(migration_preflight, "_enforce", lambda _: None)
-    async with migration_preflight.require_preflight(load(stack), [CONTROL_PLANE], CREDENTIALS, WaitOptions()):
+    async with migration_preflight.require_preflight(context_of(load(stack)), [CONTROL_PLANE]):
         assert [plan.opens_only_cilium_ports for plan in plans] == [is_limited]
 
 
@@ -141,9 +146,7 @@ async def test_node_ports_are_compared_with_the_security_groups_in_the_cloud(nam
         ]
 
     with pytest.raises(pulumi.RunError) as raised:  # the cluster has other findings too
-        async with migration_preflight.require_preflight(
-            load(stack), [CONTROL_PLANE], CREDENTIALS, WaitOptions(), groups
-        ):
+        async with migration_preflight.require_preflight(context_of(load(stack), groups), [CONTROL_PLANE]):
             pass
     assert ("[service-ports]" in str(raised.value)) is is_closed
 
@@ -155,9 +158,8 @@ async def test_each_step_reads_the_security_groups_again(namespace, monkeypatch,
     stack["platform"]["securityGroups"] = [group]
     topology, rule = load(stack), {"direction": "ingress", "ethertype": "IPv4", "protocol": protocol}
     groups = AsyncMock(return_value=[{"id": group, "security_group_rules": [rule]}] if protocol else [])
-    monkeypatch.setattr(kubernetes_node, "ready_api", migration_preflight.ready_api)
     with pytest.raises(pulumi.RunError) as raised:  # the cluster has other findings too
         await migration_preflight.repeat_preflight(
-            topology, topology.kubeadm.nodes[0], [CONTROL_PLANE], CREDENTIALS, WaitOptions(), groups
+            context_of(topology, groups), topology.kubeadm.nodes[0], [CONTROL_PLANE]
         )
     assert ("[service-ports]" in str(raised.value)) is is_closed
