@@ -34,7 +34,7 @@ from .context import RolloutContext, RolloutPart
 from .gates import Gates
 from .planner import Planner
 from .pull_settings import PullSettings
-from .upgrade_config import prepare_new_version, prepare_upgrade, with_installer_settings
+from .upgrade_config import installer_amendment, version_amendment, with_installer_settings
 
 T = TypeVar("T", bound=Outage)
 
@@ -51,16 +51,17 @@ class SharedDrain(RolloutPart):
     async def prepare_upgrade(self, node: Node) -> None:
         """Give a node the parts of its new config that its installer and its first boot need."""
         desired, applied = await self._registry.config_of(node.name), self._state.nodes.get(node.name)
-        if desired and applied:
-            arguments = grub_arguments(self._topology, node)
-            credentials = await self._credentials()
-            await prepare_upgrade(node, desired, applied.text, arguments, credentials, self._wait_options)
+        if not (desired and applied):
+            return
+        amendments = [installer_amendment(desired, applied.text, grub_arguments(self._topology, node))]
+        installed, talos = self._state.releases.get(node.name), self._topology.talos_of(node).contract
+        running = parse_tag(installed.version) if installed else None
+        if running and running.contract < talos:
+            old = parse_configuration(applied.text, str(running), lenient=True)
             # This comes last, because any other amendment would drop an empty list of search domains again.
-            installed, talos = self._state.releases.get(node.name), self._topology.talos_of(node).contract
-            running = parse_tag(installed.version) if installed else None
-            if running and running.contract < talos:
-                old = parse_configuration(applied.text, str(running), lenient=True)
-                await prepare_new_version(node, desired, old, talos, credentials, self._wait_options)
+            amendments.append(version_amendment(desired, old, talos))
+        for amendment in filter(None, amendments):
+            await amendment.apply(node, await self._credentials(), self._wait_options)
 
     async def run(self, operation: NodeOperation) -> None:
         """Take the shared steps. The runner uncordons the node afterward."""

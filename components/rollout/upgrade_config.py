@@ -3,15 +3,12 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import WaitOptions
 from talos_stacks.machineconfig.impact import NO_KEXEC
 from talos_stacks.machineconfig.version_changes.table import changes_between
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.releases.talos_features import uses_uki_cmdline
 from talos_stacks.releases.versions import Contract
-from talos_stacks.topology import Node
 
 from .amendment import Amendment
 
@@ -20,49 +17,34 @@ _ARGUMENTS, _USES_IMAGE = "extraKernelArgs", "grubUseUKICmdline"
 _FIELDS = (("machine", "kernel", "modules"), ("machine", "install", _ARGUMENTS), NO_KEXEC)
 
 
-async def prepare_upgrade(
-    node: Node,
-    desired: str,
-    applied: str,
-    arguments: Sequence[str],
-    credentials: Credentials,
-    wait_options: WaitOptions,
-) -> None:
-    """Apply the settings of the installer and of new extensions from ``desired``, and change nothing else.
+def installer_amendment(desired: str, applied: str, arguments: Sequence[str]) -> Amendment | None:
+    """Return the settings of the installer and of new extensions from ``desired``, if there can be any.
 
-    ``applied`` is the config in the state, and ``arguments`` are the new image's kernel arguments. Raises NotReady and
-    TalosError.
+    ``applied`` is the config in the state, and ``arguments`` are the new image's kernel arguments.
     """
     new, old = parse_shared(desired), parse_shared(applied, lenient=True)
     if not (arguments or _has_upgrade_settings(new) or _has_upgrade_settings(old)):
-        return
-    await Amendment(
+        return None
+    return Amendment(
         "the config that its installer and extensions need",
         lambda current: with_installer_settings(with_extensions(current, new, old), new, arguments),
         lambda current: with_installer_settings(current, new, arguments),
-    ).apply(node, credentials, wait_options)
+    )
 
 
-async def prepare_new_version(
-    node: Node,
-    desired: str,
-    applied: Configuration,
-    talos: Contract,
-    credentials: Credentials,
-    wait_options: WaitOptions,
-) -> None:
-    """Apply the choices from ``desired`` that must hold when a node first boots the minor version ``talos``.
+def version_amendment(desired: str, applied: Configuration, talos: Contract) -> Amendment | None:
+    """Return the choices from ``desired`` that must hold when a node first boots the minor version ``talos``.
 
-    ``applied`` is the config in the state, as the installed release reads it. Raises NotReady and TalosError.
+    ``applied`` is the config in the state, as the installed release reads it.
     """
     new = parse_shared(desired)
     if with_version_choices(applied, new, talos) == applied:
-        return
-    await Amendment(
+        return None
+    return Amendment(
         f"the settings that it needs for Talos {talos}",
         lambda current: with_version_choices(current, new, talos),
         lambda current: current,
-    ).apply(node, credentials, wait_options)
+    )
 
 
 def with_version_choices(current: Configuration, desired: Configuration, talos: Contract) -> Configuration:

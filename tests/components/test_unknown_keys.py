@@ -5,9 +5,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 from talos_stacks.components.bring_up import BringUp
-from talos_stacks.components.rollout.upgrade_config import prepare_upgrade
+from talos_stacks.components.rollout.upgrade_config import installer_amendment
 
-from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout import usable_cluster
 from talos_stacks.machinery import ConfigError, parse_configuration
@@ -36,10 +35,8 @@ def test_kubeconfig_gets_the_endpoint_of_a_held_control_plane():
     assert "https://192.0.2.5:6443" in BringUp._with_current_endpoint(children, KUBECONFIG, DEPLOYED)
 
 
-async def test_upgrade_without_new_settings_leaves_the_config_alone(monkeypatch):
-    monkeypatch.setattr("talos_stacks.components.rollout.amendment.Amendment.apply", apply := AsyncMock())
-    await prepare_upgrade(NODE, DESIRED, DEPLOYED, [], None, WaitOptions())
-    apply.assert_not_called()
+def test_upgrade_without_new_settings_leaves_the_config_alone():
+    assert installer_amendment(DESIRED, DEPLOYED, []) is None
 
 
 async def test_kubelet_that_skips_its_registration_is_recognized():

@@ -9,7 +9,7 @@ from unittest import mock
 import pytest
 from talos_stacks.components.rollout.shared_drain import SharedDrain
 from talos_stacks.components.rollout.upgrade_config import (
-    prepare_upgrade,
+    installer_amendment,
     with_extensions,
     with_installer_settings,
     with_version_choices,
@@ -99,7 +99,7 @@ async def test_installer_settings_become_active_and_a_staged_config_stays_staged
         staged, desired = (lab.configuration("a", "controlplane", grub(name), environment) for name in ("old", "fresh"))
         await lab.apply(machine, staged, Mode.STAGED)
         node: Any = NodeRef("a", machine.hardware.address)
-        await prepare_upgrade(node, desired, staged, ["fresh"], lab.credentials(), WaitOptions(timeout=30))
+        await installer_amendment(desired, staged, ["fresh"]).apply(node, lab.credentials(), WaitOptions(timeout=30))
         assert machine.session
         active, stored = str(machine.session.text), str(machine.disk.configuration)
         assert "- fresh" in active and "WHO: me" not in active
