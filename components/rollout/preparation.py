@@ -28,7 +28,7 @@ class Preparation(RolloutPart):
         self._pairs = pairs
         self._gates = pairs.gates
         self._whole = whole
-        self._preflight = UpgradePreflight(context)
+        self._preflight = UpgradePreflight(context, self._gates.probe)
         self._repair = UpgradeRepair(context, pairs)
         self.retiring = [node for node in whole.retiring if node in leaving or node.name in self._state.memberships]
         """The retiring nodes that may still be in the cluster."""

@@ -9,9 +9,9 @@ import pulumi
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Node
 from talos_stacks.utilities.once import Once
 
@@ -26,8 +26,9 @@ if TYPE_CHECKING:
 class UpgradePreflight(RolloutPart):
     """Runs once per update, before the first node is upgraded. A failure stops the update before any node changes."""
 
-    def __init__(self, context: RolloutContext) -> None:
+    def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
         super().__init__(context)
+        self._probe = probe
         self._result = Once(self._run)
         self._records = Once(self._read_records)
 
@@ -59,7 +60,8 @@ class UpgradePreflight(RolloutPart):
         if not outdated:
             return []
         control_planes = [node for node in outdated if node.is_controlplane]
-        await self._wait_until_one_can_reboot(control_planes, credentials)
+        if control_planes:
+            await self._wait_until_one_can_reboot(control_planes, credentials)
         if not (await self._records()).records:  # Earlier damage may have used up the budgets. Each drain checks them.
             await self._wait_for_disruption_budgets([NodeRef.of(node) for node in outdated], credentials)
         if control_planes:
@@ -68,24 +70,10 @@ class UpgradePreflight(RolloutPart):
 
     async def _wait_until_one_can_reboot(self, nodes: Sequence[Node], credentials: Credentials) -> None:
         """Wait until any of the control planes passes the quorum check. Each is checked again before its reboot."""
-        accept_loss, errors = self._topology.rollout.accept_quorum_loss, []
-        members, wait_options = self._control_planes, self._wait_options
-        if nodes:
-            async with wait_options.client_pool(credentials) as client_pool:
-                await etcd.reject_removed_members(client_pool, nodes, await etcd.views(client_pool, members))
-        checks = [
-            asyncio.create_task(
-                etcd.wait_for_quorum_check(
-                    MemberOperation.GOES_DOWN,
-                    node,
-                    members,
-                    credentials,
-                    wait_options=wait_options,
-                    accept_loss=accept_loss,
-                )
-            )
-            for node in nodes
-        ]
+        async with self._wait_options.client_pool(credentials) as client_pool:
+            await etcd.reject_removed_members(client_pool, nodes, await etcd.views(client_pool, self._control_planes))
+        checks = [asyncio.create_task(self._probe.wait_for_quorum(node)) for node in nodes]
+        errors = []
         try:
             for check in asyncio.as_completed(checks):
                 try:
@@ -97,8 +85,7 @@ class UpgradePreflight(RolloutPart):
             for task in checks:
                 task.cancel()
             await asyncio.gather(*checks, return_exceptions=True)
-        if errors:
-            raise errors[0]
+        raise errors[0]
 
     async def _wait_for_disruption_budgets(self, nodes: list[NodeRef], credentials: Credentials) -> None:
         drain = self._topology.rollout.drain

@@ -54,7 +54,7 @@ class Run:
             config_gates=_ConfigGates(pending),
         )
         context = RolloutContext(topology, topology.controlplanes, self._credentials, wait_options)
-        self._preflight = upgrade_preflight.UpgradePreflight(context)
+        self._preflight = upgrade_preflight.UpgradePreflight(context, probe)
 
     async def play(self):
         """Return the first error, or an empty string."""

@@ -16,6 +16,7 @@ from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import Decision
 from talos_stacks.lifecycle.node import open_records
+from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.talos_upgrade import disruption_budgets
 from talos_stacks.program_report.model import OpenRecord
@@ -54,7 +55,8 @@ class FakeCluster:
 async def run_preflight(drain_timeout: int = 0) -> list[str]:
     topology = lab_topology(rollout={"drain": {"timeout": drain_timeout}})
     context = RolloutContext(topology, topology.controlplanes, AsyncMock(return_value=CREDENTIALS), WaitOptions())
-    return await UpgradePreflight(context).run()
+    probe = HealthProbe(topology, (), context.credentials, context.wait_options)
+    return await UpgradePreflight(context, probe).run()
 
 
 async def test_upgrade_does_not_start_if_no_control_plane_can_reboot(monkeypatch):
