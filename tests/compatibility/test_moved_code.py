@@ -7,7 +7,6 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.deprecated.names import NAMES
-from talos_stacks.lifecycle.manifests.desired import DesiredManifests
 from talos_stacks.simulator.machine import boot
 from talos_stacks.simulator.machine.hardware import Hardware
 
@@ -38,8 +37,6 @@ def test_old_arguments_keep_their_meaning():
     assert asyncio.run(failure(client, "a", None, "b")) is None
     assert asyncio.run(failure(client, "a", source=None, what="b")) is None
     assert (recover.LockHolder("host", 1, "text").pid, recover.parse_lock_holders("locked")) == (1, [])
-    desired = DesiredManifests({"99-a": [], "99-b": []}, False, (), frozenset({"99-a"}))
-    assert ["secret" in desired.display_name(name) for name in desired.manifests] == [True, False]
     disks = [{"type": "hdd"}, {"name": "/dev/nvme0n1", "type": "nvme"}]
     hardware = Hardware.read(
         {"uuid": "u", "name": "a", "address": "10.1.0.11", "disks": disks, "ports": ["0000:01:00.0"]}

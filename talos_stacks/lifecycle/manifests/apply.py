@@ -54,13 +54,11 @@ class Outcome:
 class Applier:
     """Applies objects through one API server. A dry run only finds out what would change."""
 
-    def __init__(
-        self, client: Client, *, inventory_name: str = "", dry_run: bool = False, inventoried: bool = False
-    ) -> None:
-        """Objects are annotated as part of the inventory ``inventory_name``, or of Talos's if ``inventoried``."""
+    def __init__(self, client: Client, *, inventory_name: str = "", dry_run: bool = False) -> None:
+        """Objects are annotated as part of the inventory ``inventory_name``."""
         self.objects = Objects(client)
         self._client = client
-        self._inventory_name = inventory.NAME if inventoried else inventory_name
+        self._inventory_name = inventory_name
         self._dry_run = dry_run
 
     async def resolve(
@@ -104,13 +102,11 @@ class Applier:
                 if error.status == HTTPStatus.NOT_FOUND:
                     outcome.not_found.add(reference)
                 if not error.is_transient:
-                    live = await self._read_rejected(resource.path(reference.namespace, reference.name), error)
+                    # Only an error that names fields is about the live object. Others may be those of reading it.
+                    path = resource.path(reference.namespace, reference.name)
+                    live = await self.objects.get(path) if error.causes else None
                     outcome.fixes[reference] = describe_fix(reference, error, item.object, live)
         return outcome
-
-    async def _read_rejected(self, path: str, error: KubernetesError) -> Object | None:
-        """Return the live object if Kubernetes has rejected fields of it. Other errors may be those of reading it."""
-        return await self.objects.get(path) if error.causes else None
 
     async def _apply_object(
         self, desired: DesiredObject, resource: Resource, outcome: Outcome, before: Object | None
@@ -132,7 +128,7 @@ class Applier:
             if await self._upgrade_managers(path, live):  # an object without managedFields only gets them on apply
                 live = await self._apply(path, body)
         except _TakenOverError as error:
-            outcome.taken_over[reference] = error.by
+            outcome.taken_over[reference] = str(error)
             return
         if before is None or _content(before) != _content(live):
             outcome.changed[reference] = "is missing" if before is None else "differs"
@@ -175,11 +171,7 @@ class Applier:
 
 
 class _TakenOverError(Exception):
-    """Another field manager owns fields that the apply would change."""
-
-    def __init__(self, by: str) -> None:
-        super().__init__(by)
-        self.by = by
+    """Another field manager owns fields that the apply would change. The message is its name."""
 
 
 def _defined_kind(definition: Object) -> tuple[str, str]:

@@ -24,19 +24,13 @@ class DesiredManifests:
     Attributes:
         prunes: All control planes run a Talos version that keeps an inventory.
         staged: The control planes that have different manifests staged for their next boot.
-        hidden: The manifests whose names may be secrets.
-        shown: The manifest names that are no secrets. By default, those that are not hidden.
+        shown: The manifest names that are no secrets.
     """
 
     manifests: Mapping[str, Sequence[Object]] = field(repr=False)
     prunes: bool
     staged: tuple[str, ...] = ()
-    hidden: frozenset[str] = frozenset()
-    shown: frozenset[str] | None = None
-
-    def __post_init__(self) -> None:
-        shown = frozenset(map(name_of, self.manifests.keys() - self.hidden)) if self.shown is None else self.shown
-        vars(self).update(shown=shown, hidden=frozenset(key for key in self.manifests if name_of(key) not in shown))
+    shown: frozenset[str] = frozenset()
 
     @property
     def inventory_name(self) -> str:
@@ -68,7 +62,7 @@ async def read_desired_manifests(
         {name: objects for result in reversed(listings) for name, objects in result.manifests.items()},
         all(result.prunes for result in listings),
         tuple(name for result in listings for name in result.staged),
-        shown=frozenset().union(*(result.shown or () for result in listings)),
+        shown=frozenset().union(*(result.shown for result in listings)),
     )
 
 

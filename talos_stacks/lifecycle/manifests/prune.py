@@ -29,11 +29,7 @@ class Pruner:
     """Prunes through one API server. Methods raise KubernetesError."""
 
     def __init__(
-        self,
-        client: Client,
-        objects: Objects,
-        desired: Collection[Reference],
-        inventories: Collection[str] = (inventory.NAME,),
+        self, client: Client, objects: Objects, desired: Collection[Reference], inventories: Collection[str]
     ) -> None:
         """``desired`` has the objects to keep, and ``inventories`` names the inventories to prune."""
         self._inventories = inventories

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from talos_stacks.clients.kubernetes import KubernetesError
@@ -82,9 +82,6 @@ async def find_takeovers(
     for manifest, existing in sorted(tools.items()):
         own = [tool for reference, tool in existing.items() if reference.kind not in _SHARED_KINDS]
         if names := set(own or existing.values()) - {""}:
-            takeovers.append(Takeover(manifest, tuple(sorted(names)), _references_of(manifest, items, missing)))
+            absent = tuple(item.reference for item in items if item.manifest == manifest and item.reference in missing)
+            takeovers.append(Takeover(manifest, tuple(sorted(names)), absent))
     return takeovers
-
-
-def _references_of(manifest: str, items: Sequence[DesiredObject], among: Container[Reference]) -> tuple[Reference, ...]:
-    return tuple(item.reference for item in items if item.manifest == manifest and item.reference in among)
