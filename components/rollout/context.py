@@ -1,12 +1,14 @@
 """What the gates and steps of one update have in common."""
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+import contextlib
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 import pulumi
 
 from talos_stacks import progress
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
@@ -26,6 +28,22 @@ ReadSecurityGroups = Callable[[], Awaitable[Sequence[Mapping[str, Any]]]]
 def log_progress(line: str) -> None:
     """Send an operation's progress line to Pulumi, as a warning if it has that prefix."""
     progress.route(line, info=log_info, warn=pulumi.log.warn)
+
+
+async def resolve_credentials(output: pulumi.Output[Credentials]) -> Credentials:
+    """Wait for the credentials. Call this only in an update, where secrets are known."""
+    credentials = await output.future()
+    assert credentials is not None  # noqa: S101 - it only narrows the type
+    return credentials
+
+
+@contextlib.contextmanager
+def as_run_error(*kinds: type[Exception]) -> Iterator[None]:
+    """Raise these errors as ``pulumi.RunError``, which Pulumi prints without a traceback."""
+    try:
+        yield
+    except kinds as error:
+        raise pulumi.RunError(str(error)) from None
 
 
 @dataclass(frozen=True, repr=False)

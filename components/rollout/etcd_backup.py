@@ -22,7 +22,7 @@ from talos_stacks.topology import Topology
 from ..changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
 from ..inputs.project_folder import project_folder
 from ..runtime.registry import current_program
-from .context import log_progress
+from .context import as_run_error, log_progress, resolve_credentials
 
 _GATED_STEPS = frozenset((MIGRATION, TALOS_UPGRADE, KUBERNETES_UPGRADE))
 _NEVER_REPAIRS = frozenset((MIGRATION, KUBERNETES_UPGRADE))
@@ -50,12 +50,10 @@ async def protect_steps(steps: Sequence[str], topology: Topology, state: Deploye
         wait_options=_wait_options(topology),
         needs_etcd=_NEVER_REPAIRS.issuperset(steps),
     )
-    try:
+    with as_run_error(SnapshotError):
         await precaution.require_lasting_storage()
         if is_due:
             program.has_snapshot = await precaution.take()
-    except SnapshotError as error:
-        raise pulumi.RunError(str(error)) from None
 
 
 def kubernetes_snapshot_gate(
@@ -66,8 +64,7 @@ def kubernetes_snapshot_gate(
         return None
 
     async def back_up(_: pulumi.ResourceHookArgs) -> None:
-        admin = await credentials.future()
-        assert admin is not None  # noqa: S101 - hooks run only in updates, where secrets are known
+        admin = await resolve_credentials(credentials)
         await back_up_etcd(topology, _control_planes(state), admin, _wait_options(topology), before=KUBERNETES_UPGRADE)
 
     hook = pulumi.ResourceHook("etcd snapshot before Kubernetes upgrade", back_up)

@@ -2,8 +2,6 @@
 
 from collections.abc import Container, Sequence
 
-import pulumi
-
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import Condition, Unmet
@@ -11,6 +9,8 @@ from talos_stacks.health.manifest_status import unapplied_manifests, unloaded_ma
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.topology import Topology
+
+from .context import as_run_error
 
 
 async def wait_for_first_manifests(
@@ -45,7 +45,5 @@ async def require_first_workloads(topology: Topology, credentials: Credentials, 
     from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 
     await wait_for_entries(topology, credentials, wait_options)
-    try:
+    with as_run_error(OperationError):
         await OutcomeCheck(topology, credentials, wait_options).require_nothing_open()
-    except OperationError as error:
-        raise pulumi.RunError(str(error)) from None

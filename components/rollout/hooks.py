@@ -10,7 +10,7 @@ is not registered. It takes the names of all other hooks here from the running p
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import nullcontext
-from functools import cached_property
+from functools import cached_property, partial
 
 import pulumi
 
@@ -29,7 +29,7 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..relay.trust import NodeTrust
 from .config_apply import ConfigHooks
-from .context import ReadSecurityGroups, RolloutContext, log_progress
+from .context import ReadSecurityGroups, RolloutContext, as_run_error, log_progress, resolve_credentials
 from .gates import Gates
 from .hook_pairs import HookPairs
 from .machine_change import MachineHooks, PowerBehavior
@@ -112,7 +112,7 @@ class Rollout:
             recorded: The machines that `discover` has recorded for the nodes.
         """
         self._state = state = state or DeployedState()
-        self._credentials_output = credentials
+        self._credentials = partial(resolve_credentials, credentials)
         self._topology = changing = topology.without_held_nodes()
         self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
         self.registry = NodeRegistry()
@@ -266,10 +266,8 @@ class Rollout:
             return
         from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
 
-        try:
+        with as_run_error(NotReady, KubernetesError):
             await self._gates.migration.successors.wait_for_all()
-        except (NotReady, KubernetesError) as error:
-            raise pulumi.RunError(str(error)) from None
 
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""
@@ -282,8 +280,3 @@ class Rollout:
         self.workload.record_join(node)
         if migration and any(old.address == node.address for old in migration.control_planes):
             await self._gates.migration.wait_until_serving(node)
-
-    async def _credentials(self) -> Credentials:
-        credentials = await self._credentials_output.future()
-        assert credentials is not None  # noqa: S101 - hooks run only in updates, where secrets are known
-        return credentials

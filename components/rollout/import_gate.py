@@ -18,6 +18,7 @@ from talos_stacks.migration.talos.drift import RunningNode, config_differences, 
 from talos_stacks.topology import Node, Topology
 from talos_stacks.utilities.once import Once
 
+from .context import resolve_credentials
 from .hooks import Rollout
 
 CHANGE_IMPORTED = "TALOS_STACKS_CHANGE_IMPORTED"
@@ -74,17 +75,12 @@ class ImportGate:
         """Another stack's machine is no outdated node, so nothing here may suggest changing it."""
         control_planes = [node for node in nodes if node.is_controlplane]
         workers = [node for node in nodes if not node.is_controlplane]
-        if problems := await find_wrong_machines(control_planes, workers, await self._known_credentials()):
+        if problems := await find_wrong_machines(control_planes, workers, await resolve_credentials(self._credentials)):
             raise pulumi.RunError("\n".join(["the first update would take over other machines", *problems]))
-
-    async def _known_credentials(self) -> Credentials:
-        credentials = await self._credentials.future()
-        assert credentials is not None  # noqa: S101 - hooks run only in updates, where secrets are known
-        return credentials
 
     async def _differences(self, node: Node, *, is_required: bool) -> list[str]:
         """Return how a node differs. One that does not respond is left for its own gate, unless ``is_required``."""
-        credentials = await self._known_credentials()
+        credentials = await resolve_credentials(self._credentials)
         try:
             async with WaitOptions(timeout=30, attempts=1).client_pool(credentials) as client_pool:
                 client = await client_pool.client(node)

@@ -19,6 +19,7 @@ from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node
 from talos_stacks.utilities.once import Once
 
+from .context import as_run_error
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
 from .registry import wait_for_steps
@@ -170,14 +171,12 @@ class MachineHooks(NodeHooks):
             for control_plane in self._topology.controlplanes:
                 await self.grow_volumes(control_plane)
         operation = NodeOperation(node, StepKind.MACHINE, follow_up=self._continue_drain)
-        try:
+        with as_run_error(NotReady, OperationError, RolloutStopped):
             if await self._wait_for_response(node) or not await (await self._growth(operation)).needs_reboot():
                 return
             await self._schedule(operation, lambda peer: [self._registry.memberships.get(peer)], takes_down=True)
             await self._pairs.begin(operation)
             await self._pairs.finish_node(name)
-        except (NotReady, OperationError, RolloutStopped) as error:
-            raise pulumi.RunError(str(error)) from None
 
     async def _growth(self, operation: NodeOperation) -> "VolumeGrowth":
         from talos_stacks.lifecycle.node.growth import VolumeGrowth

@@ -19,7 +19,7 @@ from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 from talos_stacks.utilities.once import Once
 
 from ..relay.trust import NodeTrust
-from .context import RolloutContext, RolloutPart
+from .context import RolloutContext, RolloutPart, as_run_error
 from .gates import Gates
 
 if TYPE_CHECKING:
@@ -96,10 +96,8 @@ class ServerGate(RolloutPart):
             await self._hardware.check_all(node, is_new=True)
             await self._hardware.check(node, is_new=True)
 
-        try:
+        with as_run_error(OperationError):
             await (await self._control(node)).prepare_installation(check_hardware)
-        except OperationError as error:
-            raise pulumi.RunError(str(error)) from None
 
     async def _boot(self, nodes: Sequence[Node]) -> str:
         from talos_stacks.lifecycle.servers.run import boot_together, run_all

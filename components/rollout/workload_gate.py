@@ -8,7 +8,7 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Node
 
-from .context import RolloutContext, RolloutPart
+from .context import RolloutContext, RolloutPart, as_run_error
 
 
 class WorkloadGate(RolloutPart):
@@ -31,7 +31,7 @@ class WorkloadGate(RolloutPart):
         """
         if self._replaced:
             await self._warn_about_erased_disks()
-        try:
+        with as_run_error(NotReady):
             if self._state.has_cluster(self._topology):
                 recovery = (await self._probe.gates()).recovery
                 members = {*self._context.held, *(node.name for node in self._topology.nodes)}
@@ -40,8 +40,6 @@ class WorkloadGate(RolloutPart):
                 await recovery.finish(recovery.changed if will_retire else None, members)
             if self._replaced and not await self._probe.find_unhealthy(self._topology.nodes):
                 await self._wait_for_workload(self._replaced[-1])
-        except NotReady as error:
-            raise pulumi.RunError(str(error)) from None
 
     async def _warn_about_erased_disks(self) -> None:
         from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks

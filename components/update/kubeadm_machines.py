@@ -6,7 +6,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_state import StateIndex, tokens
 
-from ..rollout.context import log_progress
+from ..rollout.context import log_progress, resolve_credentials
 from .checks import CheckedChange
 
 
@@ -20,8 +20,7 @@ async def revert_removals(change: CheckedChange, admin: pulumi.Output[Credential
     from talos_stacks.clients.openstack import Cloud  # these are slow to import
     from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
 
-    credentials = await admin.future()
-    assert credentials is not None  # noqa: S101 - secrets are known in an update
+    credentials = await resolve_credentials(admin)
     login = await pulumi.Output.from_input(change.module.cloud(topology, change.plan.config)).future()
     cloud = Cloud.of(login) if login else None
     revert = RemovalRevert(topology, credentials, log_progress, cloud=cloud, state=state)

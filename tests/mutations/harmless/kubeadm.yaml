@@ -1,8 +1,6 @@
 equivalent:
   components/rollout/migration_preflight.py:
     '_is_under_way always topology.kubeadm': Only a migration has a preflight. The condition narrows the type.
-  components/update/kubeadm_machines.py:
-    'revert_removals always credentials is not None': The assertion only narrows a type, because an update knows its secrets.
   talos_stacks/cli/deployed/kubeadm_machines.py:
     'revert_removals always state.resources is not None': A command's context reads the state with its resources. The operand narrows the type.
   talos_stacks/lifecycle/kubeadm_removal/kube_vip.py:

@@ -1,6 +1,4 @@
 equivalent:
-  components/rollout/etcd_backup.py:
-    'kubernetes_snapshot_gate always admin is not None': The assertion narrows a type. Hooks run only in updates, where the credentials are known.
   talos_stacks/lifecycle/snapshots/encryption.py:
     'read_at GtE_Gt position >= offset + length': One more chunk is read, of which an empty slice is kept.
   talos_stacks/lifecycle/snapshots/origin.py:
