@@ -5,26 +5,26 @@ DaemonSet's rolling update for its Node. The gates would also wait for a learner
 """
 
 import asyncio
-from typing import TYPE_CHECKING
 
 import pulumi
 
 from talos_stacks import progress
+from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.health.conditions import API_RESPONDS
+from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import WaitOptions, assume, find_failing, retry_unknown
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.spec import NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node_removal.run import dead_after
 from talos_stacks.topology import Node, Topology
 
 from ..runtime.progress_log import log_info
 from .context import log_progress
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 
 
 async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> bool:
@@ -32,11 +32,6 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
 
     Returns whether its Node is gone. A failure is only a warning, because this update may repair the other members.
     """
-    from talos_stacks.health.lease import renewal_timeout  # not needed in a preview
-    from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
-    from talos_stacks.lifecycle.node_removal.run import dead_after
-
     task = NodeTask(**task_fields(topology, node, topology.controlplanes))
     silence = dead_after(topology.rollout.timeout)
     if node.is_controlplane:
@@ -67,7 +62,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
 
 
 async def _renews_lease(
-    machine_node: "MachineNode", earlier: float | Unknown, wait_options: WaitOptions
+    machine_node: MachineNode, earlier: float | Unknown, wait_options: WaitOptions
 ) -> bool | Unknown:
     """Compare two readings of the Lease that are ``wait_options.timeout`` apart. ``earlier`` is that old."""
     if isinstance(earlier, Unknown):
@@ -79,7 +74,7 @@ async def _renews_lease(
     return latest if isinstance(latest, Unknown) else earlier < latest
 
 
-async def _remove_member(node: Node, member: "EtcdMembership", reason: str) -> None:
+async def _remove_member(node: Node, member: EtcdMembership, reason: str) -> None:
     pulumi.log.info(progress.activity(node, f"is retiring and {reason}, so its etcd member is removed first"))
     try:
         await member.force_remove()
@@ -87,10 +82,8 @@ async def _remove_member(node: Node, member: "EtcdMembership", reason: str) -> N
         pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
 
 
-async def _delete_node(task: NodeTask, machine_node: "MachineNode") -> bool:
+async def _delete_node(task: NodeTask, machine_node: MachineNode) -> bool:
     """Delete the Node, unless its kubelet still reports or it has a last replica. Return whether the Node is gone."""
-    from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
-
     try:
         node = await machine_node.read()
         if node and (node.is_reporting or node.is_foreign):

@@ -13,7 +13,6 @@ from talos_stacks.topology import Node, Topology
 from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext, RolloutPart
-from .dead_member import remove_dead_member
 from .hook_pairs import HookPairs
 from .upgrade_preflight import UpgradePreflight
 from .upgrade_repair import UpgradeRepair
@@ -108,6 +107,7 @@ class Preparation(RolloutPart):
 
     async def remove_dead_nodes(self) -> None:
         """Remove the etcd members and Nodes of the retiring nodes that are dead."""
+        from .dead_member import remove_dead_member  # not needed in a preview
 
         async def remove(node: Node) -> None:
             if await remove_dead_member(self._whole, node, await self._credentials()):
