@@ -107,11 +107,8 @@ class Gates(RolloutPart):
     async def check_image_drift(self, node: Node, config: str) -> None:
         """Reject a config that would revert a Kubernetes upgrade made outside Pulumi."""
         applied = self._state.nodes.get(node.name)
-        if applied is None or self._topology.migration:
-            return
-        credentials = await self._credentials()
-        is_staged = applied.mode == "staged"
-        await check_image_drift(node, applied.text, config, credentials, self._wait_options, is_staged=is_staged)
+        if applied and not self._topology.migration:
+            await check_image_drift(node, applied, config, await self._credentials(), self._wait_options)
 
     def changed_settings(self, node: Node, config: str) -> frozenset[str]:
         """Return the names of the settings in which a config differs from the node's deployed one."""

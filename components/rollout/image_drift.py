@@ -5,19 +5,14 @@ import pulumi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.health.polling import WaitOptions, assume, label
 from talos_stacks.health.try_mode import wait_for_configs
 from talos_stacks.machineconfig.manual_edits import edited_paths
 
 
 async def check_image_drift(
-    node: Addressable,
-    applied: str,
-    desired: str,
-    credentials: Credentials,
-    wait_options: WaitOptions,
-    *,
-    is_staged: bool = False,
+    node: Addressable, applied: AppliedConfig, desired: str, credentials: Credentials, wait_options: WaitOptions
 ) -> None:
     """Raise ``pulumi.RunError`` if the node runs a Kubernetes image that is in neither config. Warn about other edits.
 
@@ -30,10 +25,11 @@ async def check_image_drift(
     running = configs.get("v1alpha1")
     if running is None:
         return
-    stored = configs.get("persistent", running) if is_staged else running  # A staged config is not active yet.
-    if running not in (applied, desired):
-        _check_images(node, applied, running, desired)
-    if paths := edited_paths(applied, stored, desired):
+    # A staged config is not active yet.
+    stored = configs.get("persistent", running) if applied.mode == "staged" else running
+    if running not in (applied.text, desired):
+        _check_images(node, applied.text, running, desired)
+    if paths := edited_paths(applied.text, stored, desired):
         pulumi.log.warn(f"{label(node)}: this config reverts changes that were made outside Pulumi: {', '.join(paths)}")
 
 

@@ -8,6 +8,7 @@ import pytest
 from talos_stacks.components.rollout.image_drift import check_image_drift
 
 from talos_stacks.clients.talos import ApplyMode, Code, NotReady, TalosError
+from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.health.workload.spec import HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.node.config_change import ConfigChange
@@ -31,7 +32,8 @@ async def check_downgrade(memory):
 
     applied, desired = config("v1.33.1"), config("v1.33.1", sysctls={"vm.swappiness": "1"})
     memory["w1"].config = config("v1.35.1")
-    await check_image_drift(memory["w1"].ref, applied, desired, memory.credentials, memory.wait_options())
+    stored = AppliedConfig("::::::w1", memory["w1"].ref.address, applied)
+    await check_image_drift(memory["w1"].ref, stored, desired, memory.credentials, memory.wait_options())
 
 
 @pytest.mark.parametrize("code", [Code.UNAVAILABLE, Code.CANCELLED, Code.INTERNAL])
