@@ -6,7 +6,7 @@ manifest. It stops at an object that is annotated with another inventory (go-kub
 
 import json
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Collection
 
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, inventory, managers
@@ -17,7 +17,7 @@ from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
+from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests
 from talos_stacks.lifecycle.manifests.run import MANUAL, format_reasons, retry_with_api
 from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
@@ -29,8 +29,38 @@ _NO_NAMESPACE = "is not written, because its namespace does not exist yet"
 
 async def write_secrets(secrets: Secrets, credentials: Credentials, report: Report) -> dict[str, str]:
     """Create and update the Secrets, and return those that are left for the next update. Raises OperationError."""
+    outcome = Outcome()
+    postponed: list[Reference] = []
+    removed: dict[Reference, Takeover] = {}
+
+    async def write(api: Client) -> str:
+        nonlocal outcome, postponed, removed
+        applying = Applier(api, inventory_name=inventory.SECRETS)
+        try:
+            removed = await find_removed_secrets(secrets, applying, client_pool)
+        except TalosError as error:
+            return error.message
+        desired = await applying.resolve({"": secrets.objects}, removed)
+        await inventory.move(api, desired.keys(), source=inventory.NAME, target=inventory.SECRETS)
+        postponed = await _create_namespaces(api, secrets, desired.keys(), client_pool, wait_options)
+        outcome = await applying.run({key: item for key, item in desired.items() if key not in postponed})
+        for reference, verb in outcome.actions.items():
+            report(f"{reference} was {verb}")
+        return "" if outcome.rejected else format_reasons(outcome.waiting)
+
     async with operation_context(secrets.timeout, credentials, report) as (client_pool, wait_options):
-        return await _Writer(secrets, client_pool, wait_options).run()
+        await retry_with_api(secrets.control_planes, client_pool, wait_options, "the Secrets to be written", write)
+    for reference, by in outcome.taken_over.items():
+        reason = f"{by} took it over; remove it or take it back"
+        report(progress.notice("", f"{reference}: skipped, because {reason} ({MANUAL})"))
+    for reference, takeover in removed.items():
+        reason = f"manifest {takeover.manifest} is taken over by {join_names(takeover.tools)}"
+        report(progress.notice("", f"{reference}: not created, because {reason} ({HANDOVER})"))
+    if outcome.rejected:
+        raise OperationError(outcome.describe_rejections())
+    for reference in postponed:
+        report(progress.notice("", f"{reference} {_NO_NAMESPACE}; run `up` again once it does"))
+    return dict.fromkeys(map(str, postponed), _NO_NAMESPACE)
 
 
 async def find_removed_secrets(
@@ -52,67 +82,24 @@ async def find_removed_secrets(
     return {reference: takeover for takeover in takeovers for reference in takeover.missing if reference in own}
 
 
-class _Writer:
-    """Writes the Secrets of one cluster, and holds the results of its latest attempt."""
-
-    def __init__(self, secrets: Secrets, client_pool: ClientPool, wait_options: WaitOptions) -> None:
-        self._secrets = secrets
-        self._client_pool = client_pool
-        self._wait_options = wait_options
-        self._outcome = Outcome()
-        self._postponed: list[Reference] = []
-        self._removed: dict[Reference, Takeover] = {}
-
-    async def run(self) -> dict[str, str]:
-        control_planes, report = self._secrets.control_planes, self._wait_options.report
-        await retry_with_api(
-            control_planes, self._client_pool, self._wait_options, "the Secrets to be written", self._write
-        )
-        for reference, by in self._outcome.taken_over.items():
-            report(
-                progress.notice(
-                    "", f"{reference}: skipped, because {by} took it over; remove it or take it back ({MANUAL})"
-                )
-            )
-        for reference, takeover in self._removed.items():
-            reason = f"manifest {takeover.manifest} is taken over by {join_names(takeover.tools)}"
-            report(progress.notice("", f"{reference}: not created, because {reason} ({HANDOVER})"))
-        if self._outcome.rejected:
-            raise OperationError(self._outcome.describe_rejections())
-        for reference in self._postponed:
-            report(progress.notice("", f"{reference} {_NO_NAMESPACE}; run `up` again once it does"))
-        return dict.fromkeys(map(str, self._postponed), _NO_NAMESPACE)
-
-    async def _write(self, api: Client) -> str:
-        applying = Applier(api, inventory_name=inventory.SECRETS)
-        try:
-            self._removed = await find_removed_secrets(self._secrets, applying, self._client_pool)
-        except TalosError as error:
-            return error.message
-        desired = await applying.resolve({"": self._secrets.objects}, self._removed)
-        await inventory.move(api, desired.keys(), source=inventory.NAME, target=inventory.SECRETS)
-        self._postponed = await self._create_namespaces(api, desired)
-        self._outcome = await applying.run({key: item for key, item in desired.items() if key not in self._postponed})
-        for reference, verb in self._outcome.actions.items():
-            self._wait_options.report(f"{reference} was {verb}")
-        return "" if self._outcome.rejected else format_reasons(self._outcome.waiting)
-
-    async def _create_namespaces(self, api: Client, desired: Mapping[Reference, DesiredObject]) -> list[Reference]:
-        """Create missing namespaces as the manifests have them. Return the Secrets whose namespace may come later."""
-        paths = {reference.namespace: f"/api/v1/namespaces/{reference.namespace}" for reference in desired}
-        missing = {name for name, path in paths.items() if await Objects(api).get(path) is None}
-        known = {item["metadata"]["name"]: item for item in self._secrets.namespaces}
-        listing = DesiredManifests({}, prunes=False)
-        if missing - known.keys() and all(map(has_talos, self._secrets.control_planes)):
-            # Only Talos knows the content of a manifest URL.
-            manifests = Manifests(self._secrets.control_planes, {}, self._secrets.timeout)
-            listing = await read_desired_manifests(manifests, self._client_pool, self._wait_options)
-            known = _namespaces(listing) | known
-        for name in sorted(missing & known.keys()):
-            await api.apply(paths[name], known[name], managers.TALOS)
-        if listing.manifests and not listing.staged:
-            return []
-        return [reference for reference in desired if reference.namespace in missing - known.keys()]
+async def _create_namespaces(
+    api: Client, secrets: Secrets, desired: Collection[Reference], client_pool: ClientPool, wait_options: WaitOptions
+) -> list[Reference]:
+    """Create missing namespaces as the manifests have them. Return the Secrets whose namespace may come later."""
+    paths = {reference.namespace: f"/api/v1/namespaces/{reference.namespace}" for reference in desired}
+    missing = {name for name, path in paths.items() if await Objects(api).get(path) is None}
+    known = {item["metadata"]["name"]: item for item in secrets.namespaces}
+    listing = DesiredManifests({}, prunes=False)
+    if missing - known.keys() and all(map(has_talos, secrets.control_planes)):
+        # Only Talos knows the content of a manifest URL.
+        manifests = Manifests(secrets.control_planes, {}, secrets.timeout)
+        listing = await read_desired_manifests(manifests, client_pool, wait_options)
+        known = _namespaces(listing) | known
+    for name in sorted(missing & known.keys()):
+        await api.apply(paths[name], known[name], managers.TALOS)
+    if listing.manifests and not listing.staged:
+        return []
+    return [reference for reference in desired if reference.namespace in missing - known.keys()]
 
 
 def _namespaces(listing: DesiredManifests) -> dict[str, Object]:
