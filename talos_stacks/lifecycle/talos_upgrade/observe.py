@@ -108,7 +108,10 @@ class Observer:
         lifecycle = version is None or has_lifecycle_service(version)
         if lifecycle and not is_target:
             lifecycle = not await client.passes_kernel_arguments()
-        can_stage = is_target or not self._release.staged or _can_stage(await client.machine_configuration())
+        # With an UnattendedInstallConfig, Talos accepts a staged upgrade, reboots, and skips the installation
+        # (Talos v1.14.0-rc.1, Install in v1alpha1_sequencer.go).
+        must_stage = self._release.staged and not is_target
+        can_stage = not (must_stage and installs_unattended(await client.machine_configuration()))
         ready, unmet = is_ready(status, marker), tuple(name for name, _ in status.unmet)
         return UpgradeObservation(
             tag, schematic, boot, status.stage, ready, marker, cordoned, lifecycle, can_stage, unmet
@@ -125,12 +128,3 @@ class Observer:
 
     async def _client(self) -> Client:
         return await self._client_pool.client(self._machine)
-
-
-def _can_stage(configuration: str) -> bool:
-    """Return whether a boot with this configuration installs a staged upgrade.
-
-    With an UnattendedInstallConfig Talos accepts the call, reboots, and skips the installation (Talos v1.14.0-rc.1,
-    Install in v1alpha1_sequencer.go).
-    """
-    return not installs_unattended(configuration)

@@ -130,8 +130,8 @@ class _Upgrade:
                 return Unknown.from_error(error)
 
         consequence = (
-            f"{label(self._machine)}: may join with another Talos version, which `talos-stacks up --refresh` then"
-            " upgrades, because its disk cannot be checked"
+            f"{label(self._machine)}: may join with another Talos version, which the next `up` upgrades,"
+            " because its disk cannot be checked"
         )
         installed = assume(await retry_unknown(query, self._wait_options), {}, self._report, consequence)
         if not installed or self._release.is_met_by(**installed):

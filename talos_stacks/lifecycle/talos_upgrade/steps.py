@@ -68,13 +68,14 @@ def next_step(target: TalosInstallation, observed: UpgradeObservation) -> Upgrad
     before the reboot would delete the running boot entry, and with it the option to roll back.
     """
     marker = observed.marker
+    runs_target = target.is_met_by(observed.version, observed.schematic)
     if marker and marker.boot == observed.boot:
-        return _step_before_reboot(marker, target, observed)
+        return _step_before_reboot(marker, observed, runs_target=runs_target)
     if observed.stage is not Stage.RUNNING or not observed.ready:
-        if _runs_target(target, observed) and marker is None and not observed.cordoned:
+        if runs_target and marker is None and not observed.cordoned:
             return UpgradeStep.NOTHING
         return UpgradeStep.WAIT
-    if _runs_target(target, observed):
+    if runs_target:
         return UpgradeStep.FINISH if marker or observed.cordoned else UpgradeStep.NOTHING
     if marker and marker.image == target.image and marker.phase is not Phase.INSTALLING:
         return UpgradeStep.ROLLED_BACK
@@ -86,7 +87,7 @@ def is_staged(target: TalosInstallation, observed: UpgradeObservation) -> bool:
     return target.staged and observed.can_stage
 
 
-def _step_before_reboot(marker: Marker, target: TalosInstallation, observed: UpgradeObservation) -> UpgradeStep:
+def _step_before_reboot(marker: Marker, observed: UpgradeObservation, *, runs_target: bool) -> UpgradeStep:
     if observed.stage.is_going_down:
         return UpgradeStep.WAIT
     match marker.phase:
@@ -96,10 +97,6 @@ def _step_before_reboot(marker: Marker, target: TalosInstallation, observed: Upg
             return UpgradeStep.AWAIT_INSTALLER
     if observed.stage is not Stage.RUNNING:
         return UpgradeStep.WAIT
-    if _runs_target(target, observed):
+    if runs_target:
         return UpgradeStep.FINISH
     return UpgradeStep.LEGACY_UPGRADE
-
-
-def _runs_target(target: TalosInstallation, observed: UpgradeObservation) -> bool:
-    return target.is_met_by(observed.version, observed.schematic)
