@@ -29,7 +29,6 @@ EXISTING = {
     "lifecycle/node/early_config.py:running_early_config",
     "lifecycle/node/erased_disks.py:describe_erased_disks",
     "lifecycle/node/kubernetes_node.py:describe_absent_nodes",
-    "lifecycle/node/kubernetes_node.py:read_if_reachable",
     "lifecycle/node/lease_reader.py:is_renewed_within",
     "lifecycle/node/leftover_cordons.py:remove_leftover_cordons",
     "lifecycle/node/losses.py:find_kept_mounts",

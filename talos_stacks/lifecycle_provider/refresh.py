@@ -72,8 +72,8 @@ async def membership(
                     return {"stage": MAINTENANCE}
                 return Unknown(f"it {UNVERIFIED}, so it is left alone; {reconfigure_hint(name)}", "check its console")
             if client_pool.has_kubeadm_credentials:
-                node = await MachineNode(spec, client_pool, wait_options).read_if_reachable(wait_options)
-                if node and node.is_foreign:
+                node = await MachineNode(spec, client_pool, wait_options).try_read(wait_options)
+                if not isinstance(node, Unknown) and node and node.is_foreign:
                     return {"stage": KUBEADM}
             return _unanswered(spec.machine, error, stack)
         if not spec.is_control_plane or status.stage is not Stage.RUNNING:

@@ -38,14 +38,7 @@ from talos_stacks.health.workload.probe import WorkloadProbe
 from talos_stacks.health.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import load_balancers
-from talos_stacks.lifecycle.node.annotations import (
-    ANNOTATION,
-    CORDON,
-    FOREIGN_CORDON,
-    TALOSCTL_CORDON,
-    Marker,
-    marker_in,
-)
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, FOREIGN_CORDON, TALOSCTL_CORDON, Marker
 from talos_stacks.lifecycle.node.recovery_record import find_listed_workloads, records_on
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.program_report import ProgramReport, send
@@ -82,22 +75,17 @@ class MachineNode:
         """Return the Node, or None if the machine has none."""
         return await self._with_retries(self._find, wait_options)
 
-    async def read_if_reachable(self, wait_options: WaitOptions = QUICK_PROBE) -> Node | None:
-        """Return the Node, or None if the machine has none or Kubernetes cannot tell."""
+    async def try_read(self, wait_options: WaitOptions) -> Node | Unknown | None:
+        """Like `read`, but return an Unknown if Kubernetes cannot tell."""
         try:
             return await self.read(wait_options)
-        except (NotReady, KubernetesError):
-            return None
+        except (NotReady, KubernetesError) as error:
+            return Unknown.from_error(error)
 
     async def last_heartbeat(self) -> float | Unknown:
         """Return when the kubelet last renewed its Lease, or 0 if it has none."""
-
-        async def read(client: Client) -> float:
-            node = await self._find(client)
-            return await nodes.last_heartbeat(client, node.name) if node else 0.0
-
         try:
-            return await self._with_retries(read, QUICK_PROBE)
+            return await self._call_by_name(nodes.last_heartbeat, 0.0, QUICK_PROBE)
         except (NotReady, KubernetesError) as error:
             return Unknown.from_error(error)
 
@@ -140,12 +128,8 @@ class MachineNode:
         task, check = self._task, self._task.health_checks.workloads
         if not task.drain_timeout or not check.is_enabled or is_skipped():
             return
-
-        async def find(client: Client) -> list[Mapping[str, Any]]:
-            node = await self._find(client)
-            return await pods_to_evict(client, node.name) if node else []
-
-        lost = [pod["metadata"] for pod in await self._with_retries(find) if is_unmanaged(pod)]
+        pods: Sequence[Mapping[str, Any]] = await self._call_by_name(pods_to_evict, [])
+        lost = [pod["metadata"] for pod in pods if is_unmanaged(pod)]
         excluded = check.excluded_namespaces
         if names := [f"{pod['namespace']}/{pod['name']}" for pod in lost if pod["namespace"] not in excluded]:
             raise OperationError(
@@ -214,12 +198,7 @@ class MachineNode:
 
     async def has_workload_pods(self) -> bool:
         """Return whether a drain would evict a pod outside kube-system."""
-
-        async def query(client: Client) -> bool:
-            node = await self._find(client)
-            return node is not None and await has_workload_pods(client, node.name)
-
-        return await self._with_retries(query)
+        return await self._call_by_name(has_workload_pods, default=False)
 
     def allow_for_talos_drain(self, wait_options: WaitOptions) -> WaitOptions:
         """Extend the wait for a call in which Talos drains first, if our own drain has left pods on the Node."""
@@ -363,12 +342,7 @@ class MachineNode:
 
     async def replace_daemon_pods(self, old_address: str) -> None:
         """Have the DaemonSets recreate their pods that still have the machine's old address."""
-
-        async def delete(client: Client) -> None:
-            if node := await self._find(client):
-                await delete_daemon_pods_at(client, node.name, old_address)
-
-        await self._with_retries(delete)
+        await self._call_by_name(lambda client, name: delete_daemon_pods_at(client, name, old_address), None)
 
     async def delete_old_name(self) -> None:
         """Delete the Node with the machine's old name, if it has registered another under a new name."""
@@ -379,6 +353,17 @@ class MachineNode:
 
     async def _find(self, client: Client) -> Node | None:
         return await nodes.node_at(client, self._task.machine.address, self._task.machine.name)
+
+    async def _call_by_name(
+        self, call: Callable[[Client, str], Awaitable[T]], default: T, wait_options: WaitOptions | None = None
+    ) -> T:
+        """Make a call with the name of the Node, or return ``default`` if the machine has none."""
+
+        async def work(client: Client) -> T:
+            node = await self._find(client)
+            return await call(client, node.name) if node else default
+
+        return await self._with_retries(work, wait_options)
 
     async def _require_node(self, client: Client) -> Node:
         node = await self._find(client)
@@ -562,10 +547,3 @@ async def lift_own_cordon(client: Client, node: Node, *annotations: str) -> bool
     else:
         await nodes.annotate(client, node.name, dict.fromkeys((CORDON, *annotations)), labels=dict.fromkeys(labels))
     return is_ours
-
-
-def marker_and_cordon(node: Node | None) -> tuple[Marker | None, bool]:
-    """Return a Node's upgrade marker, and whether this provider has cordoned it."""
-    if node is None:
-        return None, False
-    return marker_in(node.annotations), CORDON in node.annotations

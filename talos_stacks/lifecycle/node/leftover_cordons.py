@@ -10,8 +10,15 @@ from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.conditions import BOOTED
 from talos_stacks.health.polling import Report, warn
 from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.node.annotations import COMMAND, command_annotation, command_marker_in, recorded_disks_in
-from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon, marker_and_cordon
+from talos_stacks.lifecycle.node.annotations import (
+    COMMAND,
+    CORDON,
+    command_annotation,
+    command_marker_in,
+    marker_in,
+    recorded_disks_in,
+)
+from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 
@@ -53,8 +60,8 @@ async def _clean_up(
 ) -> None:
     if occasion is Occasion.AFTER_UPDATE and COMMAND in node.annotations:
         await _remove_marker(api, node)  # A config staged since then needs a new reboot.
-    upgrade, is_cordoned = marker_and_cordon(node)
-    if not is_cordoned or (upgrade and occasion is Occasion.BEFORE_UPDATE):
+    upgrade = marker_in(node.annotations)
+    if CORDON not in node.annotations or (upgrade and occasion is Occasion.BEFORE_UPDATE):
         return
     if upgrade and occasion is Occasion.RECOVERY:  # An update names all open records at its end.
         warn(report, f"{node.name}: a Talos upgrade is unfinished; `talos-stacks up` finishes it")

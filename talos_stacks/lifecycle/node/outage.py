@@ -170,13 +170,8 @@ class NodeOutage:
         # With fewer than three control planes, the API server that has the marker may still be starting.
         serves_api = self._task.is_control_plane and len(self._task.control_planes) < 3
         probe = replace(self._wait_options, timeout=self._wait_options.timeout / 4) if serves_api else QUICK_PROBE
-        answer: Node | Unknown | None
-        try:
-            answer = await self.node.read(probe)
-        except (NotReady, KubernetesError) as error:
-            answer = Unknown.from_error(error)
         consequence = f"{label(self._machine)}: its Node cannot be read, so an interrupted command starts over"
-        return assume(answer, None, self._wait_options.report, consequence)
+        return assume(await self.node.try_read(probe), None, self._wait_options.report, consequence)
 
     def resume(self, marker: CommandMarker) -> None:
         """Continue after the reboot of an interrupted command."""

@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 
 from talos_stacks import progress
-from talos_stacks.clients.kubernetes import KubernetesError, nodes
+from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, Condition, Unmet, first_unmet, healthy_node
@@ -19,7 +19,7 @@ from talos_stacks.health.probes import ONE_SLOW_TRY, QUICK_PROBE
 from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
@@ -154,14 +154,11 @@ class Soak:
 
     async def _annotate(self, machine: Addressable, value: str | None) -> str:
         """Set or remove the annotation, and return why that failed."""
-        reference = NodeRef.of(machine)
         try:
             async with QUICK_PROBE.client_pool(await self._credentials()) as client_pool:
-                api = await ready_api(client_pool, self._control_planes, reference, QUICK_PROBE)
-                node = await nodes.node_at(api, reference.address, reference.name)
-                if node is None:
-                    return "its Node is not registered"
-                await nodes.annotate(api, node.name, {SOAK: value})
+                await self._node(client_pool, machine, QUICK_PROBE).annotate({SOAK: value})
+        except OperationError:
+            return "its Node is not registered"
         except (NotReady, KubernetesError):
             return "the Kubernetes API does not respond"
         return ""

@@ -11,8 +11,8 @@ from talos_stacks.health.polling import FAST_BACKOFF, WaitOptions, label, poll_u
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import Marker
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
+from talos_stacks.lifecycle.node.annotations import CORDON, Marker, marker_in
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
 from talos_stacks.releases.talos_features import has_lifecycle_service
@@ -120,11 +120,12 @@ class Observer:
     async def _read_annotations(self, *, fail_fast: bool) -> tuple[Marker | None, bool]:
         """Return the Node's marker and cordon. With ``fail_fast``, give up quickly: an adopted cluster may be down."""
         try:
-            return marker_and_cordon(await self._node.read(NODE_PROBE if fail_fast else None))
+            node = await self._node.read(NODE_PROBE if fail_fast else None)
         except NotReady:
             if fail_fast:
                 return None, False
             raise
+        return (marker_in(node.annotations), CORDON in node.annotations) if node else (None, False)
 
     async def _client(self) -> Client:
         return await self._client_pool.client(self._machine)
