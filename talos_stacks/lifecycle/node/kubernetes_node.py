@@ -419,8 +419,8 @@ async def any_api(
 
 async def poll_api(
     client_pool: ClientPool,
-    control_planes: Sequence[NodeRef],
-    machine: NodeRef,
+    control_planes: Sequence[Addressable],
+    machine: Addressable,
     wait_options: WaitOptions,
     work: Callable[[Client], Awaitable[T | Unmet]],
     describe: Callable[[KubernetesError], str] = str,
@@ -471,14 +471,14 @@ async def poll_api(
 
 
 async def ready_api(
-    client_pool: ClientPool, control_planes: Sequence[NodeRef], machine: NodeRef, wait_options: WaitOptions
+    client_pool: ClientPool, control_planes: Sequence[Addressable], machine: Addressable, wait_options: WaitOptions
 ) -> Client:
     """Wait for a ready API server and return its client. ``machine`` is tried last, because it is about to go down."""
     within = min(_READYZ_TIMEOUT, wait_options.timeout / (len(control_planes) + 1))  # leaves time to try them all
 
     async def probe() -> Client | Unmet:
         problems = []
-        for node in sorted(control_planes, key=lambda node: node == machine):
+        for node in sorted(map(NodeRef.of, control_planes), key=lambda node: node == NodeRef.of(machine)):
             result = await client_if_ready(client_pool, node, within)
             if not isinstance(result, str):
                 return result
@@ -488,17 +488,28 @@ async def ready_api(
     return await poll_until(machine, probe, wait_options)
 
 
-async def has_ready_node(
-    machine: Addressable, control_planes: Sequence[NodeRef], credentials: Credentials
-) -> bool | Unknown:
-    """Return whether the machine's Node is ready. This waits only seconds for Kubernetes."""
-    find = partial(nodes.node_at, address=str(machine.address), name=machine.name)
+async def query_api(
+    control_planes: Sequence[Addressable],
+    credentials: Credentials,
+    wait_options: WaitOptions,
+    work: Callable[[Client], Awaitable[T]],
+) -> T | Unknown:
+    """Like `poll_api`, with a connection of its own, and with an Unknown in place of an error."""
     try:
-        async with QUICK_PROBE.client_pool(credentials) as client_pool:
-            node = await poll_api(client_pool, control_planes, NodeRef.of(machine), QUICK_PROBE, find)
+        async with wait_options.client_pool(credentials) as client_pool:
+            return await poll_api(client_pool, control_planes, control_planes[-1], wait_options, work)
     except (NotReady, KubernetesError) as error:
         return Unknown.from_error(error)
-    return bool(node and node.ready)
+
+
+async def has_ready_node(
+    machine: Addressable, control_planes: Sequence[Addressable], credentials: Credentials
+) -> bool | Unknown:
+    """Return whether the machine's Node is ready. This waits only seconds for Kubernetes."""
+    own_last = sorted(control_planes, key=lambda node: node.name == machine.name)
+    find = partial(nodes.node_at, address=str(machine.address), name=machine.name)
+    node = await query_api(own_last, credentials, QUICK_PROBE, find)
+    return node if isinstance(node, Unknown) else bool(node and node.ready)
 
 
 async def is_api_down(client_pool: ClientPool, control_planes: Sequence[NodeRef], wait_options: WaitOptions) -> bool:

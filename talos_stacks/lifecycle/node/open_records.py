@@ -4,13 +4,12 @@ Most entries are annotations that precede some work on a node. The state adds th
 annotate. Only a passing observation or the user removes an entry. The gates, the reports and the exit code read this.
 """
 
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import TypeVar
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
-from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.clients.kubernetes import Client, Node, nodes
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import join_names
 from talos_stacks.health.polling import WaitOptions
@@ -26,14 +25,12 @@ from talos_stacks.lifecycle.node.annotations import (
     marker_in,
     recorded_disks_in,
 )
-from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.node.kubernetes_node import query_api
 from talos_stacks.lifecycle.node.recovery_record import records_on
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.program_report.model import OpenRecord
 from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Topology
-
-T = TypeVar("T")
 
 
 class Work(StrEnum):
@@ -133,7 +130,7 @@ async def read_open_records(
         records = OpenRecords.of(machines, list(await nodes.nodes(api)))
         return replace(records, rollouts=await unverified.observe(api))
 
-    return await _query([NodeRef.of(node) for node in control_planes], credentials, wait_options, read)
+    return await query_api(control_planes, credentials, wait_options, read)
 
 
 async def read_deployed_records(
@@ -153,7 +150,7 @@ async def nodes_by_address(
     control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions = QUICK_PROBE
 ) -> dict[str, Node] | Unknown:
     """Return all Nodes by address, for a caller that does not know yet which address a node has."""
-    listed = await _query(control_planes, credentials, wait_options, nodes.nodes)
+    listed = await query_api(control_planes, credentials, wait_options, nodes.nodes)
     if isinstance(listed, Unknown):
         return listed
     return {address: node for node in listed for address in node.addresses}
@@ -162,19 +159,6 @@ async def nodes_by_address(
 def has_unfinished_step(node: Node | None) -> bool:
     """Return whether a run has begun a step that may have taken this node down, and has not seen it return."""
     return node is not None and any(record.kind in STEPS for record in _own_records(node.name, node))
-
-
-async def _query(
-    control_planes: Sequence[NodeRef],
-    credentials: Credentials,
-    wait_options: WaitOptions,
-    read: Callable[[Client], Awaitable[T]],
-) -> T | Unknown:
-    try:
-        async with wait_options.client_pool(credentials) as client_pool:
-            return await poll_api(client_pool, control_planes, control_planes[-1], wait_options, read)
-    except (NotReady, KubernetesError) as error:
-        return Unknown.from_error(error)
 
 
 def _own_records(name: str, node: Node) -> Iterator[OpenRecord]:

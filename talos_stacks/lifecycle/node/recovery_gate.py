@@ -155,7 +155,7 @@ class RecoveryGate:
             with self._unless_etcd_alarm(machine):
                 async with wait_options.client_pool(self._credentials) as client_pool:
                     await self._read(client_pool, wait_options, machine)  # before this node gets its new annotation
-                    await poll_api(client_pool, self._list.control_planes, NodeRef.of(machine), wait_options, note)
+                    await poll_api(client_pool, self._list.control_planes, machine, wait_options, note)
         except (NotReady, OperationError) as error:
             if not change.is_repair:
                 raise

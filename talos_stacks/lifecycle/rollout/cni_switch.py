@@ -103,7 +103,7 @@ class CniSwitch:
 
     async def _with_nodes(self, work: Callable[[Client, _Nodes], Awaitable[T]], wait_options: WaitOptions) -> T:
         machines = {node.name: NodeRef.of(node) for node in self._topology.nodes}
-        control_planes = [machines[node.name] for node in self._topology.controlplanes]
+        control_planes = self._topology.controlplanes
 
         async def attempt(api: Client) -> T:
             found = nodes.match({name: item.address for name, item in machines.items()}, list(await nodes.nodes(api)))

@@ -13,7 +13,7 @@ from talos_stacks.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
-from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
+from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
 from talos_stacks.machinery import ConfigError, parse_configuration
@@ -52,7 +52,7 @@ class EffectCheck:
         gate = self._mark_gates[node.name] = await self._mark_gate(node, is_new=is_new)
         if gate.changing:
             async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
-                await gate.record(node, [*map(NodeRef.of, self._control_planes)], client_pool)
+                await gate.record(node, self._control_planes, client_pool)
 
     def record_unknown(self, node: Node) -> None:
         """Note a node whose earlier faults nobody knows. It may have run without Secure Boot, which is no failure."""
@@ -68,7 +68,7 @@ class EffectCheck:
         async def wait_for(node: Node) -> None:
             self._after[node.name] = await poll_until(node, lambda: self._probe(client_pool, node), wait_options)
             if gate := self._mark_gates.get(node.name):
-                await gate.wait(node, [*map(NodeRef.of, self._control_planes)], client_pool, wait_options)
+                await gate.wait(node, self._control_planes, client_pool, wait_options)
 
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
             await all_of(map(wait_for, nodes))

@@ -38,7 +38,7 @@ from talos_stacks.health.pull_retry import retrying_pulls
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import wait_for_configs
 from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
+from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -136,9 +136,9 @@ class HealthProbe:
         """Return whether Kubernetes reports any of the machines as ready. If it does not answer, warn."""
         from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node  # not needed in a preview
 
-        members, credentials = [NodeRef.of(member) for member in self._members], await self._credentials()
+        credentials = await self._credentials()
         for node in nodes:
-            answer = await retry_unknown(partial(has_ready_node, node, members, credentials), self._wait_options)
+            answer = await retry_unknown(partial(has_ready_node, node, self._members, credentials), self._wait_options)
             if isinstance(answer, Unknown):
                 return assume(answer, False, self._wait_options.report, "cannot check whether the cluster has a CNI")
             if answer:

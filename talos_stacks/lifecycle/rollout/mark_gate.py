@@ -7,14 +7,13 @@ from dataclasses import dataclass, field
 from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label
 from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
 from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING, Mark, MarkChanges, marks_in, record_of
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
-from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import Node, Topology
 
 _WAITING_FOR = "its Node to have the labels and taints of its config"
@@ -32,7 +31,7 @@ class MarkGate:
     is_required: bool = False
     """Whether the Node is known to need a change. Otherwise the gate passes without Kubernetes, as a repair must."""
 
-    async def record(self, node: Node, control_planes: Sequence[NodeRef], client_pool: ClientPool) -> None:
+    async def record(self, node: Node, control_planes: Sequence[Addressable], client_pool: ClientPool) -> None:
         """Store ``changing`` for the run after an interruption, if Kubernetes accepts that."""
 
         async def annotate(api: Client) -> None:
@@ -40,10 +39,10 @@ class MarkGate:
                 await nodes.annotate(api, found.name, record_of(self.changing, found))
 
         with suppress(NotReady, KubernetesError):
-            await poll_api(client_pool, control_planes, NodeRef.of(node), QUICK_PROBE, annotate)
+            await poll_api(client_pool, control_planes, node, QUICK_PROBE, annotate)
 
     async def wait(
-        self, node: Node, control_planes: Sequence[NodeRef], client_pool: ClientPool, wait_options: WaitOptions
+        self, node: Node, control_planes: Sequence[Addressable], client_pool: ClientPool, wait_options: WaitOptions
     ) -> None:
         """Change the Node until it matches the node's active config. Raises NotReady."""
 
@@ -57,13 +56,12 @@ class MarkGate:
                 return None  # The gate of a later step or of a reboot follows the final config.
             return await self._change(api, node, active, wait_options)
 
-        machine = NodeRef.of(node)
         if not self.is_required:
             with suppress(NotReady, KubernetesError):
-                return await poll_api(client_pool, control_planes, machine, ONE_TRY, converge)
+                return await poll_api(client_pool, control_planes, node, ONE_TRY, converge)
         try:
             if self.is_required:
-                await poll_api(client_pool, control_planes, machine, wait_options, converge)
+                await poll_api(client_pool, control_planes, node, wait_options, converge)
         except KubernetesError as error:
             raise NotReady(label(node), _WAITING_FOR, str(error), "fix the cause, and run `talos-stacks up`") from None
 

@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, poll_api
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.open_records import STEPS, OpenRecords, Work
-from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
+from talos_stacks.lifecycle.node.spec import NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.soak import Soak
@@ -103,8 +103,7 @@ class RepeatedGates:
                 return Unmet("Kubernetes does not hear from its kubelet", hint, "its Node")
             return None
 
-        control_planes = [NodeRef.of(node) for node in self._control_planes]
-        await poll_api(client_pool, control_planes, NodeRef.of(machine), self._wait_options, probe)
+        await poll_api(client_pool, self._control_planes, machine, self._wait_options, probe)
 
     async def _get_credentials(self) -> Credentials:
         return self._credentials

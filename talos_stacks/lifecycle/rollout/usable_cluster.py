@@ -18,7 +18,6 @@ from talos_stacks.health.polling import WaitOptions, poll_until, warn
 from talos_stacks.health.probes import NO_RETRY
 from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
-from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.topology import Node, Topology
 from talos_stacks.utilities.ports import KUBERNETES_API_PORT
@@ -44,8 +43,7 @@ async def wait_until_usable(
         return
     async with wait_options.client_pool(credentials) as client_pool:
         gate = _NodeGate(topology, client_pool, unlisted)
-        control_planes = [NodeRef.of(node) for node in topology.controlplanes]
-        found = await poll_api(client_pool, control_planes, control_planes[0], wait_options, gate.poll)
+        found = await poll_api(client_pool, topology.controlplanes, topology.controlplanes[0], wait_options, gate.poll)
         if uninitialized := [name for name, node in found.items() if not node.is_initialized]:
             warn(
                 wait_options.report,
