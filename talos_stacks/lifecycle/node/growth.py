@@ -11,8 +11,7 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.inspection.growth import VolumeRoom, find_room
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
-from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
-from talos_stacks.lifecycle.node.reboot import NodeReboot
+from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.machineconfig.disk_settings import volume_settings
 from talos_stacks.machinery import parse_configuration
@@ -46,15 +45,11 @@ class VolumeGrowth:
 
     async def reboot(self) -> PriorState:
         """Drain and reboot the node, and return its state before."""
-        async with self._context() as (client_pool, wait_options):
-            outage = NodeOutage(self._task, client_pool, wait_options)
-            reboot = NodeReboot(self._task, outage.node, client_pool, wait_options)
-            boot = await reboot.current_boot()
+        async with self._context() as context:
+            outage = NodeOutage(self._task, *context)
+            boot = await outage.calls.current_boot()
             self._report(progress.activity(self._task.machine, "reboots, because Talos grows a volume only at boot"))
-            await outage.take_down(
-                Disruption.REBOOT, partial(reboot.reboot, boot), partial(reboot.wait_for_reboot, boot)
-            )
-        return outage.prior
+            return await outage.reboot(boot)
 
     async def verify(self) -> None:
         """Wait until the node shows the larger disks, and no volume can grow any further."""

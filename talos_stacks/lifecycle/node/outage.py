@@ -45,6 +45,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.losses import find_kept_mounts
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
 from talos_stacks.program_report import ProgramReport, send
 
@@ -100,10 +101,11 @@ class NodeOutage:
         """
         self._has_cluster, self._is_command = has_cluster, is_command
         self.node = MachineNode(task, client_pool, wait_options)
+        self.calls = NodeReboot(task, self.node, client_pool, wait_options)
         self.prior = PriorState()
         self._task, self._machine = task, task.machine
         self._client_pool, self._wait_options = client_pool, wait_options
-        self._member = EtcdMembership(task, client_pool, wait_options)
+        self.member = EtcdMembership(task, client_pool, wait_options)
         self._holds_quorum_lock = holds_quorum_lock
         self._has_checked_workload = False
         self._successor = successor
@@ -128,6 +130,17 @@ class NodeOutage:
             if until:
                 await until()
 
+    async def reboot(self, boot: str, config: str = "") -> PriorState:
+        """End the boot with this ID, and return the node's state before. A ``config`` is staged after the drain."""
+
+        async def act() -> None:
+            if config:
+                await self.calls.stage_config(config)
+            await self.calls.reboot(boot)
+
+        await self.take_down(Disruption.REBOOT, act, lambda: self.calls.wait_for_reboot(boot))
+        return self.prior
+
     @contextlib.asynccontextmanager
     async def drained(self, disruption: Disruption) -> AsyncIterator[None]:
         """Take the precautions early, for a step that commits the node to going down, such as an installation."""
@@ -136,9 +149,7 @@ class NodeOutage:
             await self._wait_for_quorum(disruption)
             yield
 
-    async def take_down_once(
-        self, command: str, boot: str, disruption: Disruption, action: Action, until: Action
-    ) -> None:
+    async def take_down_once(self, command: str, boot: str, disruption: Disruption, action: Action) -> None:
         """End the boot with this ID, unless an interrupted run of the command has already rebooted the node.
 
         Nothing else shows whether a plain reboot has happened, so a marker on the Node records it. The command removes
@@ -159,7 +170,7 @@ class NodeOutage:
                     self._warn(f"an interrupted `{command}` would start over, because it cannot be recorded: {error}")
             await action()
 
-        await self.take_down(disruption, mark_and_act, until)
+        await self.take_down(disruption, mark_and_act, lambda: self.calls.wait_for_reboot(boot))
 
     def marker(self, command: str, boot: str) -> CommandMarker:
         """Return the marker of a command that is about to end the boot with this ID."""
@@ -182,7 +193,7 @@ class NodeOutage:
     async def hand_off_vip(self) -> None:
         """Move the VIP away, for an action that cuts the node's etcd member off while Talos runs."""
         if self._task.is_control_plane:
-            await self._member.hand_off_vip()
+            await self.member.hand_off_vip()
 
     async def restore(self, prior: PriorState) -> None:
         """Uncordon the node once it is back, and wait until the workload has recovered from its drain."""
@@ -211,7 +222,7 @@ class NodeOutage:
         is_ready = disruption in _REMOVALS or await self._is_machine_ready()
         node, obstacle = await self._find_drain_obstacle(needs_api=await self._needs_api(disruption, is_ready=is_ready))
         can_repair_etcd = self._task.is_control_plane and disruption not in _NO_REPAIRS
-        if can_repair_etcd and not obstacle and (alarm := await self._member.active_alarm()):
+        if can_repair_etcd and not obstacle and (alarm := await self.member.active_alarm()):
             is_ready, obstacle = False, f"etcd has a {alarm} alarm, so Kubernetes cannot write"
         self.prior = PriorState(self.prior.was_ready or is_ready, self.prior.was_serving or not obstacle)
         await self._check_upgrade_marker(disruption, node)
@@ -321,7 +332,7 @@ class NodeOutage:
 
     async def _wait_for_quorum(self, disruption: Disruption) -> None:
         if disruption is Disruption.MEMBER_REMOVAL:
-            await self._member.wait_until_safe_to_leave()
+            await self.member.wait_until_safe_to_leave()
         elif self._is_member(disruption):
             await etcd.wait_for_quorum_check(
                 MemberOperation.LEAVES if disruption is Disruption.REJOIN else MemberOperation.GOES_DOWN,
@@ -343,7 +354,7 @@ class NodeOutage:
             return
         if disruption is Disruption.POWER_CUT:
             await self.hand_off_vip()
-        await self._member.forfeit_leadership()
+        await self.member.forfeit_leadership()
 
     def _warn(self, message: str) -> None:
         warn(self._wait_options.report, f"{label(self._machine)}: {message}")

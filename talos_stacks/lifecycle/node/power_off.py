@@ -8,7 +8,7 @@ from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
-from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
+from talos_stacks.lifecycle.node.reboot import PowerProbe
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.program_report import ProgramReport, send
 
@@ -45,7 +45,7 @@ async def prepare_power_off(
 
         async def stop() -> None:
             if is_running and disruption is Disruption.SHUTDOWN:
-                await NodeReboot(task, outage.node, client_pool, wait_options).shut_down(is_running)
+                await outage.calls.shut_down(is_running)
 
         await outage.take_down(disruption, stop)
     return outage.prior

@@ -10,7 +10,7 @@ from talos_stacks.health.conditions import rebooted
 from talos_stacks.health.polling import WaitOptions, poll_until, wait
 from talos_stacks.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.lifecycle.node.spec import Outage
+from talos_stacks.lifecycle.node.spec import NodeTask, Outage
 
 T = TypeVar("T")
 PowerProbe = Callable[[], Awaitable[bool | None]]
@@ -23,8 +23,8 @@ GOING_DOWN = Unmet(
 class NodeReboot:
     """Ends one node's boot, and waits for its next boot."""
 
-    def __init__(self, task: Outage, node: MachineNode, client_pool: ClientPool, wait_options: WaitOptions) -> None:
-        self._task = task
+    def __init__(self, task: NodeTask, node: MachineNode, client_pool: ClientPool, wait_options: WaitOptions) -> None:
+        self._power_cycle = isinstance(task, Outage) and task.power_cycle
         self._machine = task.machine
         self._node = node
         self._client_pool = client_pool
@@ -47,7 +47,7 @@ class NodeReboot:
 
     async def reboot(self, boot: str) -> None:
         """Request a reboot, unless the boot with the ID ``boot`` is already ending."""
-        mode = RebootMode.POWERCYCLE if self._task.power_cycle else RebootMode.DEFAULT
+        mode = RebootMode.POWERCYCLE if self._power_cycle else RebootMode.DEFAULT
         await self.call_until_accepted(lambda client: client.reboot(mode), unless=boot)
 
     async def shut_down(self, is_running: PowerProbe) -> None:
@@ -119,11 +119,7 @@ class NodeReboot:
 
     async def stage_config(self, configuration: str) -> None:
         """Stage a machine config for the next boot."""
-
-        async def stage(client: Client) -> None:
-            await client.apply(configuration, mode=ApplyMode.STAGED)
-
-        await self.call_until_accepted(stage)
+        await self.call_until_accepted(lambda client: client.apply(configuration, mode=ApplyMode.STAGED))
 
     async def wait_for_reboot(self, boot: str, *, talos_drains: bool = False) -> None:
         """Wait for a new boot ID. Set ``talos_drains`` if Talos drains the Node itself before it reboots."""

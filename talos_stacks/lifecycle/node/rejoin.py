@@ -1,7 +1,5 @@
 """Give a control plane a new etcd member: remove the old one, erase its data, and wait until the node has joined."""
 
-from functools import partial
-
 from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
@@ -9,12 +7,10 @@ from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.conditions import API_RESPONDS, ETCD, etcd_voter
 from talos_stacks.health.polling import Report, wait
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
-from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.snapshots.restore import erase_etcd_data
 
@@ -26,9 +22,8 @@ async def rejoin(task: Outage, credentials: Credentials, report: Report) -> None
         operation_context(task.timeout, credentials, report) as (client_pool, wait_options),
         forgetting_command(command, task.control_planes, credentials),
     ):
-        outage, member = NodeOutage(task, client_pool, wait_options), EtcdMembership(task, client_pool, wait_options)
-        node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
-        boot = await node_reboot.current_boot()
+        outage = NodeOutage(task, client_pool, wait_options)
+        boot = await outage.calls.current_boot()
         if await _is_only_corrupt_member(task, client_pool):
             report(
                 progress.activity(
@@ -36,14 +31,14 @@ async def rejoin(task: Outage, credentials: Credentials, report: Report) -> None
                 )
             )
             async with quorum_lock(machine, credentials, wait_options):
-                await member.force_remove()
-        await member.clear_obsolete_alarms()
+                await outage.member.force_remove()
+        await outage.member.clear_obsolete_alarms()
 
         async def erase() -> None:
-            await member.force_remove()
+            await outage.member.force_remove()
             await erase_etcd_data(client_pool, machine, report)
 
-        await outage.take_down_once(command, boot, Disruption.REJOIN, erase, partial(node_reboot.wait_for_reboot, boot))
+        await outage.take_down_once(command, boot, Disruption.REJOIN, erase)
         await wait([(machine, [API_RESPONDS, ETCD, etcd_voter(())])], credentials, wait_options=wait_options)
         await outage.restore(outage.prior)
         await outage.wait_for_erased_workloads()

@@ -4,8 +4,7 @@ from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
-from talos_stacks.lifecycle.node.reboot import NodeReboot
+from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeTask, Outage, PriorState
 
 
@@ -21,15 +20,7 @@ async def stage_and_reboot(
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
         outage = NodeOutage(task, client_pool, wait_options, has_cluster=has_cluster)
-        node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
-        boot = await node_reboot.current_boot()
-
-        async def reboot() -> None:
-            await node_reboot.stage_config(configuration)
-            await node_reboot.reboot(boot)
-
-        await outage.take_down(Disruption.REBOOT, reboot, lambda: node_reboot.wait_for_reboot(boot))
-    return outage.prior
+        return await outage.reboot(await outage.calls.current_boot(), configuration)
 
 
 async def uncordon_node(

@@ -20,7 +20,6 @@ from talos_stacks.lifecycle.inspection.disk_identity import DataDisks
 from talos_stacks.lifecycle.node.annotations import command_annotation
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
-from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.wipe_plan import WipePlan, make_plan
 
@@ -58,10 +57,9 @@ class _WipeRun:
         self._spec, self._machine = spec, spec.machine
         self._client_pool, self._wait_options = client_pool, wait_options
         self._outage = NodeOutage(spec, client_pool, wait_options)
-        self._reboot = NodeReboot(spec, self._outage.node, client_pool, wait_options)
 
     async def plan(self) -> WipePlan:
-        await self._reboot.current_boot()
+        await self._outage.calls.current_boot()
         node = await self._outage.read_marked_node()
         annotations = node.annotations if node else {}
         plan = make_plan(self._machine.name, self._spec.disks, await self._read_disks(), annotations)
@@ -70,7 +68,7 @@ class _WipeRun:
         return plan
 
     async def execute(self, plan: WipePlan) -> None:
-        await self._reboot.current_boot()
+        await self._outage.calls.current_boot()
         credentials = self._client_pool.credentials
         leases = self._outage.gates.leases
         await leases.record(self._machine)
@@ -97,7 +95,7 @@ class _WipeRun:
 
         async def reset() -> None:
             nonlocal boot
-            marker = self._outage.marker(plan.command, await self._reboot.current_boot())
+            marker = self._outage.marker(plan.command, await self._outage.calls.current_boot())
             if problem := await self._annotate(command_annotation(marker, plan.record(is_finished=False))):
                 plan.require_stable_names(problem)
                 self._warn(f"an interrupted wipe would start over, because {problem}")
@@ -108,7 +106,7 @@ class _WipeRun:
             with ignore_lost_connection():
                 await client.reset(graceful=False, reboot=True, mode=WipeMode.USER_DISKS, user_disks=device_names)
 
-        await self._outage.take_down(Disruption.WIPE, reset, lambda: self._reboot.wait_for_reboot(boot))
+        await self._outage.take_down(Disruption.WIPE, reset, lambda: self._outage.calls.wait_for_reboot(boot))
         async with self._outage.node.uncordon_on_error():
             await self._verify(plan)
 

@@ -13,7 +13,6 @@ from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
 from talos_stacks.lifecycle.node.open_records import Work, read_open_records
 from talos_stacks.lifecycle.node.outage import UNFINISHED_UPGRADE, Disruption, NodeOutage
-from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields, possible_members
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
@@ -139,9 +138,7 @@ async def reboot_node(
     """Drain and reboot one node, unless an interrupted run has. Return its state before. Raises OperationError."""
     async with operation_context(task.timeout, credentials, report) as (client_pool, wait_options):
         outage = NodeOutage(task, client_pool, wait_options, has_cluster=has_cluster)
-        node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
-        boot = await node_reboot.current_boot()
+        boot = await outage.calls.current_boot()
         report(progress.step(task.machine, "drain and reboot" if has_cluster else "reboot"))
-        reboot, wait = partial(node_reboot.reboot, boot), partial(node_reboot.wait_for_reboot, boot)
-        await outage.take_down_once(_COMMAND, boot, Disruption.REBOOT, reboot, wait)
+        await outage.take_down_once(_COMMAND, boot, Disruption.REBOOT, partial(outage.calls.reboot, boot))
     return outage.prior
