@@ -220,11 +220,7 @@ class MachineNode:
 
     def describe_leftover_cordon(self, error: Exception) -> str:
         """Describe an uncordon that has failed."""
-        name = self._task.machine.name
-        return (
-            f"{name}: may still be cordoned ({error}); run `talos-stacks up`, or `kubectl uncordon {name}` if the"
-            " cluster has no cloud load balancer"
-        )
+        return f"{self._task.machine.name}: may still be cordoned ({error}); run `talos-stacks up`"
 
     async def _cordon_and_drain(self) -> None:
         async def cordon(client: Client) -> tuple[Client, Node]:

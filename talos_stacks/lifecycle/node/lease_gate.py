@@ -23,11 +23,12 @@ from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, is_api_down
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, LeasesFrozen, describe_error
-from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, describe_removal
+from talos_stacks.lifecycle.node.open_records import GIVING_UP, OpenRecords, Work
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 
 _SKIPPED = "skipping the Lease check after its change"
 _STALE = "its kubelet does not renew its Lease"
+_WAY_OUT = f"revert that node's last change and run `up` again; if the change is not the cause, see {GIVING_UP}"
 
 
 class LeaseGate:
@@ -154,11 +155,7 @@ class LeaseGate:
                 try:
                     await reader.wait_for_renewal(machine)
                 except NotReady as error:
-                    hint = (
-                        "revert that node's last change and run `up` again; if the change is not the cause, run"
-                        f" {describe_removal(self._node_names.get(machine.name, machine.name), UNVERIFIED)} first"
-                    )
-                    raise NotReady(error.node, error.waiting_for, error.seen, hint, waited=error.waited) from None
+                    raise NotReady(error.node, error.waiting_for, error.seen, _WAY_OUT, waited=error.waited) from None
                 await self._clear(reader, machine)
 
     async def _require_unverified(self, reader: LeaseReader, machines: Sequence[Addressable]) -> list[Addressable]:

@@ -51,6 +51,7 @@ class Work(StrEnum):
 
 STEPS = (Work.UPGRADE, Work.DRAIN, Work.HEALTH_GATE)
 """The kinds of work that may have taken a node down."""
+GIVING_UP = "docs/how-to/failed-update.md#give-up-an-entry"
 _NOT_PASSED = "it has not passed its health gate since its last change"
 _FIX_OR_REVERT = "fix the cause or revert the change, and run `talos-stacks up`"
 _FIX_OR_RETIRE = "fix the cause or set `retire: true`, and run `talos-stacks up`"
@@ -196,8 +197,3 @@ def _workload_records(holder: Node) -> Iterator[OpenRecord]:
             _FIX_OR_REVERT if record.machine else "scale the workload down or make room, and run `talos-stacks up`"
         )
         yield OpenRecord(record.machine.name if record.machine else record.name, Work.WORKLOADS, cause, way_out)
-
-
-def describe_removal(node_name: str, annotation: str) -> str:
-    """Return the command that deletes a record."""
-    return f"`kubectl annotate node {node_name} {annotation}-`"

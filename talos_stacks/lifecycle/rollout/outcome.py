@@ -12,7 +12,7 @@ from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.last_check import wait_for_entries
-from talos_stacks.lifecycle.node.open_records import OpenRecords, combine_per_node, read_open_records
+from talos_stacks.lifecycle.node.open_records import GIVING_UP, OpenRecords, combine_per_node, read_open_records
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates, Uncordon
 from talos_stacks.machineconfig.diff import normalize_configs
@@ -22,7 +22,7 @@ from talos_stacks.topology import Node, Topology
 _CONCURRENCY = 50
 _LAST_LOOK_SECONDS = 60.0
 """How long the last look waits for Kubernetes. The run may just have restarted the only API server."""
-_OTHER_WAYS = "to go on without a node, or to accept a loss, see docs/how-to/failed-update.md#give-up-an-entry"
+_OTHER_WAYS = f"to go on without a node, or to accept a loss, see {GIVING_UP}"
 
 
 class OutcomeCheck:

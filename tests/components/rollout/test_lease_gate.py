@@ -175,9 +175,9 @@ async def test_update_right_after_a_kill_does_not_cut_off_the_next_worker(lab):
 async def test_advice_for_a_node_whose_change_is_not_the_cause_lets_the_update_continue(lab, tmp_path):
     await Update(lab).apply("w1", dead_route(lab, "8/29"))
     await until_cut_off(lab, "w1")
-    with pytest.raises(NotReady, match="if the change is not the cause") as error:
+    with pytest.raises(NotReady, match=r"if the change is not the cause, see .*#give-up-an-entry"):
         await Update(lab, timeout=4).change("w2", SYSCTL)
-    await follow(lab, error.value.hint, tmp_path)
+    await follow(lab, "run `kubectl annotate node w1 talos-stacks.dev/unverified-`", tmp_path)
     update = Update(lab)
     await update.change("w2", SYSCTL)
     await lab.apply(lab.named("w1"), config_of(lab, "w1"))

@@ -119,7 +119,7 @@ async def test_failed_uncordon_does_not_hide_the_first_error(memory):
     memory.kubernetes.protected.add("app-w1")
     memory.fail("uncordon", HttpError(403))
     assert "default/app-w1" in await refusal(memory, "reboot", "w1")
-    assert "kubectl uncordon w1" in memory.warnings[0]
+    assert "w1: may still be cordoned" in memory.warnings[0]
 
 
 @pytest.mark.parametrize(("name", "cause"), [("w1", "alarm"), ("cp1", "rejection"), ("cp1", "silence")])
@@ -132,7 +132,7 @@ async def test_failed_uncordon_of_a_drained_node_is_an_error(memory, name, cause
     }
     causes[cause]()
     async with outage_of(memory, name) as outage:
-        with pytest.raises(OperationError, match=f"kubectl uncordon {name}"):
+        with pytest.raises(OperationError, match=f"{name}: may still be cordoned"):
             await outage.restore(PriorState(was_serving=True))
 
 
@@ -141,7 +141,7 @@ async def test_alarm_that_the_next_control_plane_may_end_only_warns_of_the_cordo
     raise_alarm(memory)
     async with outage_of(memory, "cp1") as outage:
         await outage.restore(PriorState(was_serving=True))
-    assert "kubectl uncordon cp1" in memory.warnings[0]
+    assert "cp1: may still be cordoned" in memory.warnings[0]
 
 
 @pytest.mark.parametrize("was_serving", [True, False])
