@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
+from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.conditions import API_RESPONDS, in_maintenance
@@ -61,7 +61,7 @@ class LeaseGate:
             self._required[machine.name] = [machine]
             await self._find_unverified(reader, ())  # before this operation adds its own annotations
             try:
-                await nodes.annotate(await reader.api(), self._node_names[machine.name], {UNVERIFIED: "true"})
+                await reader.annotate(self._node_names[machine.name], {UNVERIFIED: "true"})
             except CLIENT_ERRORS as error:
                 consequence = "an interrupted Lease check will not be repeated"
                 if isinstance(error, KubernetesError) and error.is_etcd_alarm:  # no Lease can be renewed either
@@ -133,7 +133,7 @@ class LeaseGate:
         with contextlib.suppress(*CLIENT_ERRORS):
             async with self._connect(is_quiet=True) as reader:
                 if heartbeat := await reader.heartbeat(machine):
-                    await nodes.annotate(await reader.api(), heartbeat.node.name, {UNVERIFIED: "true"})
+                    await reader.annotate(heartbeat.node.name, {UNVERIFIED: "true"})
 
     async def abandon(self, machine: Addressable) -> None:
         """Remove the annotation after a change that failed or was reverted, if the node still works."""
@@ -253,7 +253,7 @@ class LeaseGate:
         self._cleared.add(machine.name)
         node_name = self._node_names.get(machine.name, machine.name)
         with contextlib.suppress(*CLIENT_ERRORS):  # Then the next update removes it.
-            await nodes.annotate(await reader.api(), node_name, {UNVERIFIED: None})
+            await reader.annotate(node_name, {UNVERIFIED: None})
 
     @contextlib.asynccontextmanager
     async def _connect(self, *, is_quiet: bool = False) -> AsyncIterator[LeaseReader]:

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
 from typing import NoReturn
 
@@ -40,36 +40,24 @@ class LeaseReader:
         self._api = Once(self._find_api)
         self._slots = asyncio.Semaphore(_CONCURRENCY)
 
-    async def api(self) -> Client:
-        """Return the client of a ready API server. Raises NotReady without waiting for one."""
-        try:
-            return await self._api()
-        except NotReady:
-            self._api = Once(self._find_api)
-            raise
-
     async def list_nodes(self) -> Sequence[Node]:
         """Return all Nodes. Raises NotReady and KubernetesError."""
-        api = await self.api()
-        try:
+        async with self._using_api() as api:
             return list(await nodes.nodes(api))
-        except KubernetesError:
-            self._api = Once(self._find_api)
-            raise
+
+    async def annotate(self, node_name: str, annotations: Mapping[str, str | None]) -> None:
+        """Change the annotations of a Node. Raises NotReady and KubernetesError."""
+        async with self._using_api() as api:
+            await nodes.annotate(api, node_name, annotations)
 
     async def heartbeat(self, machine: Addressable) -> Heartbeat | None:
         """Read the Lease under the node's current name, or return None if it has no Node. Raises CLIENT_ERRORS."""
         name = await kubelet.node_name(await self.client_pool.client(machine))
         if name is None:
             return None
-        api = await self.api()
-        try:
-            async with self._slots:
-                node = await nodes.node_at(api, str(machine.address), name or machine.name)
-                return Heartbeat(node, await nodes.last_heartbeat(api, node.name)) if node else None
-        except KubernetesError:
-            self._api = Once(self._find_api)
-            raise
+        async with self._using_api() as api, self._slots:
+            node = await nodes.node_at(api, str(machine.address), name or machine.name)
+            return Heartbeat(node, await nodes.last_heartbeat(api, node.name)) if node else None
 
     async def wait_for_renewal(
         self, machine: Addressable, timeout: float | None = None, *, has_restarted: bool = False
@@ -129,6 +117,14 @@ class LeaseReader:
                 seen = f"etcd has a {alarms[0].kind} alarm, so no Lease can be renewed"
                 hint = "run `talos-stacks etcd status` for the repair"
                 raise LeasesFrozen(label(machine), _WAITING_FOR, seen, hint, waited=clock() - start)
+
+    @contextlib.asynccontextmanager
+    async def _using_api(self) -> AsyncIterator[Client]:
+        try:
+            yield await self._api()
+        except (NotReady, KubernetesError):
+            self._api = Once(self._find_api)
+            raise
 
     async def _find_api(self) -> Client:
         return await ready_api(self.client_pool, self._control_planes, self._control_planes[-1], ONE_SLOW_TRY)
