@@ -23,7 +23,6 @@ from talos_stacks.health.conditions import (
     unless_in_maintenance,
 )
 from talos_stacks.health.polling import (
-    Report,
     WaitOptions,
     assume,
     find_failing,
@@ -64,19 +63,16 @@ class HealthProbe:
         wait_options: WaitOptions,
         *,
         without_etcd: Collection[str] = (),
-        warn: Report | None = None,
         is_new_cluster: bool = False,
         held: Collection[str] = (),
         gates: "NodeGates | None" = None,
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update.
 
-        ``without_etcd`` names nodes that count as having no etcd if they do not respond. ``warn`` receives the
-        warnings that ``wait_options.report`` would get. ``is_new_cluster`` says that the state has no bootstrap.
-        ``held`` names the held nodes, which ``topology`` lacks. ``gates`` continues those of another probe.
+        ``without_etcd`` names nodes that count as having no etcd if they do not respond. ``is_new_cluster`` says that
+        the state has no bootstrap. ``held`` names the held nodes, which ``topology`` lacks. ``gates`` continues those
+        of another probe.
         """
-        if warn:
-            wait_options = replace(wait_options, report=partial(progress.route, info=wait_options.report, warn=warn))
         self._without_etcd = without_etcd
         self._is_new_cluster = is_new_cluster
         self._held = held

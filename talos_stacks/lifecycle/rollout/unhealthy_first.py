@@ -14,17 +14,6 @@ HEAD_START = 15
 """Seconds that a node waits for its predecessors. They may need the Pulumi step that it occupies."""
 
 
-def predecessors(name: str, unhealthy: frozenset[str], interrupted: frozenset[str]) -> list[frozenset[str]]:
-    """Return the groups of nodes that go before the named node, in order. All nodes have the same role.
-
-    Nodes with an ``interrupted`` upgrade follow the unhealthy ones. They are already drained, so their pods may be the
-    ones that a disruption budget is missing.
-    """
-    if name in unhealthy:
-        return []
-    return [unhealthy] if name in interrupted else [unhealthy, interrupted]
-
-
 class HealthSurvey:
     """Caches which nodes are unhealthy. It probes the nodes of a role when that role is first needed."""
 
@@ -44,9 +33,16 @@ class HealthSurvey:
         return node.name in await self.unhealthy(node.machine_type)
 
     async def predecessors_of(self, node: Node, interrupted: Collection[str] = ()) -> list[frozenset[str]]:
-        """Return the groups of nodes that go before this one. ``interrupted`` may name nodes of any role."""
+        """Return the groups of nodes that go before this one, in order. ``interrupted`` may name nodes of any role.
+
+        Nodes with an interrupted upgrade follow the unhealthy ones. They are already drained, so their pods may be the
+        ones that a disruption budget is missing.
+        """
+        unhealthy = await self.unhealthy(node.machine_type)
+        if node.name in unhealthy:
+            return []
         peers = frozenset(peer.name for peer in self._nodes_of(node.machine_type))
-        return predecessors(node.name, await self.unhealthy(node.machine_type), peers.intersection(interrupted))
+        return [unhealthy] if node.name in interrupted else [unhealthy, peers.intersection(interrupted)]
 
     def refresh(self, role: MachineType) -> None:
         """Discard the result for a role, so that the next query probes its nodes again."""

@@ -2,16 +2,17 @@
 
 import pytest
 
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey, predecessors
+from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
 
 
-@pytest.mark.parametrize(
-    ("name", "groups"),
-    [("unhealthy", []), ("interrupted", [{"unhealthy"}]), ("healthy", [{"unhealthy"}, {"interrupted"}])],
-)
-def test_order_is_unhealthy_then_interrupted_then_healthy(name, groups):
-    assert predecessors(name, frozenset({"unhealthy"}), frozenset({"interrupted"})) == groups
+@pytest.mark.parametrize("position", range(3))
+async def test_order_is_unhealthy_then_interrupted_then_healthy(probe, position):
+    topology = lab_topology()
+    probe.unhealthy.add(CONTROL_PLANES[0])
+    survey, node = HealthSurvey(probe, topology.nodes), topology.node(CONTROL_PLANES[position])
+    groups = await survey.predecessors_of(node, interrupted=[CONTROL_PLANES[1]])
+    assert groups == [{name} for name in CONTROL_PLANES[:position]]
 
 
 async def test_node_has_no_predecessors_of_another_role(probe):
