@@ -19,7 +19,6 @@ from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
 from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor, wait_until_connected
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
-from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context, poll_api
 from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -61,7 +60,7 @@ class _Removal:
         self._wait_options = wait_options
         self._outage = NodeOutage(removal, client_pool, wait_options, successor=removal.successor)
         self._node = self._outage.node
-        self._membership = EtcdMembership(removal, client_pool, wait_options)
+        self._membership = self._outage.member
         session = platform_client(Cloud.of(cloud), CHECKED_BY_PROGRAM) if cloud else None
         self._power = Power(removal, self._node, wait_options, session)
         self._network = ServerNetwork(session, self._machine, removal.server, wait_options) if session else None

@@ -21,7 +21,6 @@ from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, 
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, has_ready_node, operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
@@ -181,7 +180,7 @@ class _Removal:
         successor = None if self._retires else self._machine
         self._outage = NodeOutage(membership, client_pool, wait_options, successor=successor, is_command=is_command)
         self._node = self._outage.node
-        self._etcd_member = EtcdMembership(membership, client_pool, wait_options)
+        self._etcd_member = self._outage.member
         self._reset_boot_id = ""  # the boot ID at the time of the reset request
         self._resets = 0
         self._is_reset_accepted = False

@@ -15,7 +15,6 @@ from talos_stacks.health.polling import Report, label, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
-from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 
@@ -29,21 +28,20 @@ async def roll_back(task: Outage, failed: tuple[str, str], credentials: Credenti
     task = replace(task, health_checks=task.health_checks.passed())  # They may fail because of this node.
     async with operation_context(task.timeout, credentials, report) as (client_pool, wait_options):
         outage = NodeOutage(task, client_pool, wait_options)
-        node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
 
         async def runs_failed() -> bool:
             await wait([(machine, [API_RESPONDS])], credentials, wait_options=wait_options)
             client = await client_pool.client(machine)
             return is_installed(failed, ((await client.version()).tag, await client.schematic()))
 
-        boot = await node_reboot.current_boot()
+        boot = await outage.calls.current_boot()
         if not await runs_failed():
             return
         report(progress.step(machine, "roll back", f"running {failed[0]}"))
         await outage.take_down(
             Disruption.ROLLBACK,
-            lambda: node_reboot.call_until_accepted(lambda client: _request(client, task), unless=boot),
-            lambda: node_reboot.wait_for_reboot(boot),
+            lambda: outage.calls.call_until_accepted(lambda client: _request(client, task), unless=boot),
+            lambda: outage.calls.wait_for_reboot(boot),
         )
         if await runs_failed():
             raise OperationError(

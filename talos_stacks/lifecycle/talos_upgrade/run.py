@@ -83,7 +83,7 @@ class _Upgrade:
         self._report = wait_options.report
         self._outage = NodeOutage(release, client_pool, wait_options)
         self._node = self._outage.node
-        self._node_reboot = NodeReboot(release, self._node, client_pool, wait_options)
+        self._node_reboot = self._outage.calls
         self._observer = Observer(release, client_pool, self._node, wait_options, adopt=adopt)
         self._before_reboot = before_reboot
         self._keeps_cordon = False
