@@ -32,7 +32,7 @@ _WAY_OUT = f"revert that node's last change and run `up` again; if the change is
 
 
 class LeaseGate:
-    """The Lease checks of one operation. Call `record` before a node's change, and `wait` once it has settled."""
+    """The Lease checks of one operation. Call `record` before a node's change, then `wait`, and `confirm` last."""
 
     def __init__(
         self, control_planes: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
@@ -85,18 +85,10 @@ class LeaseGate:
         """Return whether `wait` requires a renewal."""
         return machine.name in self._required
 
-    async def wait(
-        self,
-        machine: Addressable,
-        *,
-        timeout: float | None = None,
-        has_restarted: bool = False,
-        has_later_gates: bool = False,
-    ) -> None:
+    async def wait(self, machine: Addressable, *, timeout: float | None = None, has_restarted: bool = False) -> None:
         """Wait for a renewal from now on, if the node worked before. Raises NotReady.
 
         With ``has_restarted``, the change took effect with a restart of the kubelet, so any renewal since then counts.
-        With ``has_later_gates``, the annotation stays until `confirm`.
         """
         if not (required := self._required.get(machine.name)):
             return
@@ -110,13 +102,11 @@ class LeaseGate:
 
         async with self._connect() as reader:
             alarm = max(await all_of(map(wait_unless_frozen, required)))
-            del self._required[machine.name]
-            if alarm:  # The annotation stays, so a later update repeats the check.
-                self._warn(machine, f"{_SKIPPED}, because {alarm}")
-            elif has_later_gates:
-                self._unconfirmed.add(machine.name)
-            else:
-                await self._clear(reader, machine)
+        del self._required[machine.name]
+        if alarm:  # The annotation stays, so a later update repeats the check.
+            self._warn(machine, f"{_SKIPPED}, because {alarm}")
+        else:
+            self._unconfirmed.add(machine.name)
 
     async def confirm(self, machine: Addressable) -> None:
         """Remove the annotation of a node that has passed its health gate, also if an earlier change has left it."""
@@ -137,7 +127,8 @@ class LeaseGate:
 
     async def abandon(self, machine: Addressable) -> None:
         """Remove the annotation after a change that failed or was reverted, if the node still works."""
-        if self._required.pop(machine.name, None):
+        if self._required.pop(machine.name, None) or machine.name in self._unconfirmed:
+            self._unconfirmed.discard(machine.name)
             async with self._connect(is_quiet=True) as reader:  # or this wait would pass for the step that failed
                 await self._find_problem(reader, machine)
 

@@ -44,7 +44,9 @@ class NodeGates:
 
     async def after(self, machine: Addressable) -> None:
         """Wait for the node's restarted kubelet, and for its workloads."""
-        await self.leases.wait(machine, has_restarted=True)
+        if self.leases.is_required(machine):
+            await self.leases.wait(machine, has_restarted=True)
+            await self.leases.confirm(machine)
         await self.recovery.wait(machine)
 
     async def abandon(self, machine: Addressable) -> None:

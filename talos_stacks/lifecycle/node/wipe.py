@@ -83,6 +83,7 @@ class _WipeRun:
         healthy = healthy_node(is_control_plane=self._spec.is_control_plane)
         await wait([(self._machine, healthy)], credentials, wait_options=self._wait_options)
         await leases.wait(self._machine, has_restarted=True)
+        await leases.confirm(self._machine)
         await self._outage.restore(self._outage.prior)
         problem = await self._annotate(command_annotation(None, plan.record(is_finished=True)))
         if problem and self._outage.prior.was_serving:

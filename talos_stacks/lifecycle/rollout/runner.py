@@ -252,9 +252,7 @@ class NodeRunner:
         # Without a reboot, the change may still be taking effect, and only a new connection would notice that.
         async with shared_connections() if operation.has_restarted else nullcontext():
             await self._probe.wait_until_healthy(node)
-            await (await self._probe.gates()).leases.wait(
-                node, has_restarted=operation.has_restarted, has_later_gates=True
-            )
+            await (await self._probe.gates()).leases.wait(node, has_restarted=operation.has_restarted)
             if operation.prior.was_ready or await self._joins_ready_nodes(operation):
                 await self._probe.wait_until_ready(node)
             await self._effects.wait(node)

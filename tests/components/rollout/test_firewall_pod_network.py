@@ -1,12 +1,14 @@
 """A firewall change is kept only if the pod network still works, although every Node and pod stays ready."""
 
 import asyncio
+from functools import partial
 
 import pulumi
 import pytest
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.workload.spec import SKIP
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.pod_network import PodNetworkWatch
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError, LostConnectionError
@@ -50,7 +52,16 @@ async def test_firewall_that_closes_the_ports_of_the_cni_is_reverted(stack, memo
     stack.start_update(BLOCK)
     with pytest.raises(pulumi.RunError, match=f"cp1 cannot reach a pod on {target}: .*cniPorts.*Talos has reverted"):
         await stack.apply_config(name)
-    assert not has_firewall(memory, name)
+    assert not has_firewall(memory, name) and UNVERIFIED not in memory.kubernetes.annotations(name)
+
+
+async def test_node_stays_on_the_list_after_its_trial_until_it_has_passed_its_health_gate(stack, memory):
+    annotations, is_listed = partial(memory.kubernetes.annotations, "w1"), []
+    memory.after("ApplyConfiguration w1", lambda: is_listed.append(UNVERIFIED in annotations()), times=ALWAYS)
+    stack.start_update(BLOCK)
+    await stack.apply_config("w1")
+    assert len(is_listed) > 1 and all(is_listed)
+    assert UNVERIFIED not in annotations()
 
 
 async def test_one_node_of_each_role_is_probed(stack, memory):

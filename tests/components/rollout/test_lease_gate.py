@@ -259,3 +259,4 @@ async def test_renewal_during_the_image_pull_spares_the_first_node_a_wait(lab, m
         await leases.record(node)
     assert wait_for_renewal.await_count == waits and leases.is_required(node)
     await leases.wait(node)
+    await leases.confirm(node)
