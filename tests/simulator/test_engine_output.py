@@ -56,6 +56,11 @@ def test_kind_decides_which_progress_stays_on_the_screen() -> None:
     assert notices([diagnostic(line, "info") for line in lines]) == ["note: w1: keepalived", "warning: w1: keepalived"]
 
 
+def test_error_after_the_last_step_is_the_only_cause() -> None:
+    events = map(diagnostic, ("an entry is open\n", "BAIL: run bailed\n"))  # as Pulumi 3.281.0 sends them
+    assert parse(list(events)).errors == ("an entry is open",)
+
+
 def test_private_key_in_an_event_is_redacted() -> None:
     (error,) = parse([diagnostic(f"bad key:\n-----BEGIN EC PRIVATE KEY-----\n{'A' * 64}")]).errors
     assert error == "bad key:\n[redacted]\n[redacted]"

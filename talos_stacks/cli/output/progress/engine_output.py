@@ -24,6 +24,7 @@ _LOGGED = re.compile(r"\[ERROR\] (?P<detail>.*): (?P<summary>[^:]+?)(?: at attri
 """How Pulumi's Terraform bridge logs an error that it then returns (pkg/pf/tfbridge/provider_diagnostics.go)."""
 _PULUMI_CONSEQUENCES = (
     "update failed",
+    "BAIL: run bailed",  # The program has reported its own error after Pulumi's last step.
     "Resource monitor has terminated",
     "an unhandled error occurred: program exited",
     "expected resource operations for ",  # each step of a saved plan that the update did not reach
