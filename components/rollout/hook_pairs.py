@@ -105,7 +105,7 @@ class HookPairs(RolloutPart):
         """Add steps to an operation, with the config that the node boots in them."""
         operation.shared = {step.kind: step for step in steps}
         if StepKind.CONFIG in operation.shared:
-            operation.config = await self.shared_drain.early_config(operation.node)
+            operation.config = await self.planner.early_config(operation.node)
 
     async def describe(self, operation: NodeOperation, resources_of: ResourcesOf) -> NodeChange:
         """Note an operation's place in the plan, and describe it to the scheduler. A migration has its own order."""

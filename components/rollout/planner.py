@@ -9,7 +9,7 @@ import pulumi
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.planning import deployed_node, desired_node, plan_changes
 from talos_stacks.deployed.state import DeployedState
-from talos_stacks.lifecycle.rollout.difference import NodeState
+from talos_stacks.lifecycle.rollout.compare import early_config
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
@@ -59,13 +59,9 @@ class Planner:
         pending = await self._pending(existing)
         return any(pending.updates_kubernetes_resource(node) for node in existing)
 
-    def deployed(self, name: str) -> NodeState:
-        """Return what a node has according to the state."""
-        return deployed_node(self._state, name)
-
-    async def desired(self, node: Node) -> NodeState:
-        """Return what a node is to have."""
-        return desired_node(await self._pending([node]), node)
+    async def early_config(self, node: Node) -> str:
+        """Return the config that a node boots in a shared drain."""
+        return early_config(deployed_node(self._state, node.name), desired_node(await self._pending([node]), node))
 
     @cached_property
     def _facts(self) -> UpdateFacts:

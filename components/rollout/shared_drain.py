@@ -18,7 +18,6 @@ from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.early_config import MARK, running_early_config, unstage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
-from talos_stacks.lifecycle.rollout.compare import early_config
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
@@ -77,10 +76,6 @@ class SharedDrain(RolloutPart):
             change = await self._reboot_into(node, config, _within(operation, self._outage(node)))
             operation.note_outage(change.prior)
 
-    async def early_config(self, node: Node) -> str:
-        """Return the config that a node boots in a shared drain."""
-        return early_config(self._planner.deployed(node.name), await self._planner.desired(node))
-
     async def has_booted(self, node: Node, config: str) -> bool:
         """Return whether a node runs an early config that its ConfigurationApply does not change."""
         running = await running_early_config(node, await self._credentials(), QUICK_PROBE)
@@ -99,7 +94,7 @@ class SharedDrain(RolloutPart):
                 continue
             if not await running_early_config(node, credentials, QUICK_PROBE):
                 continue
-            config = await self.early_config(node)
+            config = await self._planner.early_config(node)
             if await self._would_change(node, config) and not await self._gates.probe.is_ready(node):
                 pulumi.log.info(f"{label(node)}: is not ready since a failed update, so its config is corrected first")
                 await self.correct(node, config)
