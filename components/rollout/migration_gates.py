@@ -41,7 +41,7 @@ class MigrationGates(RolloutPart):
         self._kubeadm_addresses = [str(node.address) for node in self._control_planes if not has_talos(node)]
         self.check_no_node_reverted = Once(self._check_no_node_reverted)
         """Raises ``pulumi.RunError`` if a removed kubeadm node is back in the cluster."""
-        self._started = Once(self._start)
+        self.start = Once(self._start)
 
     @cached_property
     def successors(self) -> "SuccessorGate":
@@ -50,13 +50,6 @@ class MigrationGates(RolloutPart):
 
         assert self._topology.migration  # noqa: S101 - callers check that
         return SuccessorGate(self._context, self._topology.migration)
-
-    async def start(self) -> None:
-        """Run the preflight, unless an earlier update passed it, and take an etcd snapshot.
-
-        Raises ``pulumi.RunError`` with all preflight findings, NotReady, KubernetesError and SnapshotError.
-        """
-        await self._started()
 
     async def wait_until_can_join(self, node: Node) -> None:
         """Call `start`, and prepare the node's step. For a control plane, first wait until every etcd member votes."""
@@ -145,6 +138,10 @@ class MigrationGates(RolloutPart):
             await reject_reverted_nodes(self._removed, self._control_planes, await self._credentials())
 
     async def _start(self) -> None:
+        """Run the preflight, unless an earlier update passed it, and take an etcd snapshot.
+
+        Raises ``pulumi.RunError`` with all preflight findings, NotReady, KubernetesError and SnapshotError.
+        """
         from .migration_preflight import require_preflight  # not needed in a preview
 
         await self.check_no_node_reverted()

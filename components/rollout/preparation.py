@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Collection, Sequence
-from functools import partial
 
 import pulumi
 
@@ -35,9 +34,8 @@ class Preparation(RolloutPart):
         self.prepare_cluster = Once(self._prepare_cluster)
         """Opens the firewalls for the joining nodes, and removes the dead retiring ones."""
         self._nodes_repaired = Once(self._repair_nodes)
-        self._installers_can_be_pulled = Once(partial(self._apply_pull_settings, StepKind.UPGRADE))
+        self._upgrades_prepared = Once(self._prepare_upgrades)
         self._uncordoning = asyncio.Lock()
-        self._has_started_upgrades = False
 
     async def etcd_exists(self) -> bool | None:
         """Return whether the cluster has etcd, or None if that is unknown. The nodes are queried once per update.
@@ -77,18 +75,12 @@ class Preparation(RolloutPart):
         await self._nodes_repaired()
         if is_partial_update(pulumi.get_stack()) and node.name in self._state.ahead.rollbacks:
             await self._repair.run([node], ())
-        await self._installers_can_be_pulled()
-        await self._gates.probe.gates()  # Renewals count from now on, so the first node's can come during the pull.
-        interrupted = await self._preflight.run()
-        if not self._has_started_upgrades:
-            self._has_started_upgrades = True
-            self._gates.survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
-        return interrupted
+        return await self._upgrades_prepared()
 
     async def start_kubernetes_upgrade(self) -> None:
         """Give the nodes what the provider's preflight and pulls need from the new configs."""
         await self._nodes_repaired()
-        await self._apply_pull_settings(StepKind.KUBERNETES)
+        await self._pairs.shared_drain.pull_settings.apply_to_all(StepKind.KUBERNETES)
 
     async def remove_leftover_cordons(self, *, is_early: bool = False) -> None:
         """Uncordon the nodes that an earlier run left drained. Call this early, and once every node has finished."""
@@ -120,8 +112,12 @@ class Preparation(RolloutPart):
             await self._gates.firewalls.open_all()
         await self.remove_dead_nodes()
 
-    async def _apply_pull_settings(self, kind: StepKind) -> None:
-        await self._pairs.shared_drain.pull_settings.apply_to_all(kind)
+    async def _prepare_upgrades(self) -> Sequence[str]:
+        await self._pairs.shared_drain.pull_settings.apply_to_all(StepKind.UPGRADE)
+        await self._gates.probe.gates()  # Renewals count from now on, so the first node's can come during the pull.
+        interrupted = await self._preflight.run()
+        self._gates.survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
+        return interrupted
 
     async def _repair_nodes(self) -> None:
         """In a partial update, only a node's own hook shows that Pulumi has selected it for an upgrade."""

@@ -29,7 +29,6 @@ class UpgradePreflight(RolloutPart):
     def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
         super().__init__(context)
         self._probe = probe
-        self._result = Once(self._run)
         self._records = Once(self._read_records)
 
     async def run(self) -> list[str]:
@@ -37,7 +36,19 @@ class UpgradePreflight(RolloutPart):
 
         Raises InstallerPullError, NotReady and SnapshotError.
         """
-        return await self._result()
+        topology, credentials = self._topology, await self._credentials()
+        is_up_to_date = await pull_installers(topology, self._schematics, credentials, self._wait_options)
+        outdated = [node for node in topology.nodes if is_up_to_date.get(node.name) is False]
+        if not outdated:
+            return []
+        control_planes = [node for node in outdated if node.is_controlplane]
+        if control_planes:
+            await self._wait_until_one_can_reboot(control_planes, credentials)
+        if not (await self._records()).records:  # Earlier damage may have used up the budgets. Each drain checks them.
+            await self._wait_for_disruption_budgets([NodeRef.of(node) for node in outdated], credentials)
+        if control_planes:
+            await back_up_etcd(topology, topology.controlplanes, credentials, self._wait_options, before="upgrade")
+        return await self.interrupted()
 
     async def interrupted(self) -> list[str]:
         """Return the nodes with an interrupted upgrade, without running the preflight."""
@@ -52,21 +63,6 @@ class UpgradePreflight(RolloutPart):
         nodes = (*self._topology.nodes, *self._topology.retiring)
         records = await read_open_records(nodes, self._topology.controlplanes, await self._credentials())
         return OpenRecords.of((), ()) if isinstance(records, Unknown) else records
-
-    async def _run(self) -> list[str]:
-        topology, credentials = self._topology, await self._credentials()
-        is_up_to_date = await pull_installers(topology, self._schematics, credentials, self._wait_options)
-        outdated = [node for node in topology.nodes if is_up_to_date.get(node.name) is False]
-        if not outdated:
-            return []
-        control_planes = [node for node in outdated if node.is_controlplane]
-        if control_planes:
-            await self._wait_until_one_can_reboot(control_planes, credentials)
-        if not (await self._records()).records:  # Earlier damage may have used up the budgets. Each drain checks them.
-            await self._wait_for_disruption_budgets([NodeRef.of(node) for node in outdated], credentials)
-        if control_planes:
-            await back_up_etcd(topology, topology.controlplanes, credentials, self._wait_options, before="upgrade")
-        return await self.interrupted()
 
     async def _wait_until_one_can_reboot(self, nodes: Sequence[Node], credentials: Credentials) -> None:
         """Wait until any of the control planes passes the quorum check. Each is checked again before its reboot."""

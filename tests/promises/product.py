@@ -23,6 +23,7 @@ from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutSchedule
 from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.topology import load
+from talos_stacks.utilities.once import Once
 from tests.e2e.support.small import small_cluster
 from tests.promises.scenario import TIMEOUT, Kind, node_names
 
@@ -54,7 +55,7 @@ class Run:
             config_gates=_ConfigGates(pending),
         )
         context = RolloutContext(topology, topology.controlplanes, self._credentials, wait_options)
-        self._preflight = upgrade_preflight.UpgradePreflight(context, probe)
+        self._preflight = Once(upgrade_preflight.UpgradePreflight(context, probe).run)
 
     async def play(self):
         """Return the first error, or an empty string."""
@@ -88,7 +89,7 @@ class Run:
         operation.shared = {step: RolloutStep(step) for step in steps} if len(steps) > 1 else {}
         operation.change = NodeChange(nodes=list(self._pending), takes_down=not is_live)
         if Kind.UPGRADE in kinds:
-            operation.interrupted = await self._preflight.run()
+            operation.interrupted = await self._preflight()
         await self._runner.run(operation)
 
     async def _act(self, operation):

@@ -242,7 +242,7 @@ async def test_last_control_plane_leaves_with_a_warning_if_only_it_serves_the_en
         return next(at_endpoint) if host == topology.endpoint.host else "old"
 
     monkeypatch.setattr(https, "certificate", certificate)
-    monkeypatch.setattr(MigrationGates, "start", AsyncMock())
+    monkeypatch.setattr(MigrationGates, "_start", AsyncMock())
     (before_removal,) = rollout_of(memory, topology, probe=probe).kubeadm_removal_gate().before_create
     await before_removal(SimpleNamespace(name=name))
     assert ("network.vip" in capfd.readouterr().err) is warns

@@ -112,7 +112,7 @@ class Steps:
 
 @pytest.fixture
 def steps(empty_memory, probe, monkeypatch):
-    monkeypatch.setattr(MigrationGates, "start", AsyncMock())
+    monkeypatch.setattr(MigrationGates, "_start", AsyncMock())
     return Steps(empty_memory, probe)
 
 
