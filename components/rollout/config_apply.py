@@ -11,10 +11,10 @@ from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machineconfig.network_changes import can_break_connections
-from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import config_in
+from .context import warn_of_deviation
 from .hook_pairs import start_heartbeat
 from .preparation import NodeHooks
 
@@ -122,8 +122,7 @@ class ConfigHooks(NodeHooks):
         if is_unknown and operation.needs_slot:
             await self._probe.wait_until_safe_to_reboot(node)
         if is_unknown and not is_new:
-            send(ProgramReport(deviating=[node.name]))
-            pulumi.log.warn(f"{node.name}: may reboot without a drain, because its dry run of the config failed")
+            warn_of_deviation(node, "may reboot without a drain, because its dry run of the config failed")
         operation.note_outage(change.prior)
         operation.may_be_cordoned = operation.needs_slot and not is_new and not change.is_uncordoned
 

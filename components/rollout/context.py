@@ -16,6 +16,7 @@ from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..runtime.progress_log import log_info
@@ -28,6 +29,12 @@ ReadSecurityGroups = Callable[[], Awaitable[Sequence[Mapping[str, Any]]]]
 def log_progress(line: str) -> None:
     """Send an operation's progress line to Pulumi, as a warning if it has that prefix."""
     progress.route(line, info=log_info, warn=pulumi.log.warn)
+
+
+def warn_of_deviation(node: Node, deviation: str) -> None:
+    """Warn that a node's change differs from the plan, and tell the command that has shown that plan."""
+    send(ProgramReport(deviating=[node.name]))
+    pulumi.log.warn(f"{node.name}: {deviation}")
 
 
 async def resolve_credentials(output: pulumi.Output[Credentials]) -> Credentials:

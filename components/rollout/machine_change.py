@@ -14,12 +14,11 @@ from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
-from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node
 from talos_stacks.utilities.once import Once
 
-from .context import as_run_error
+from .context import as_run_error, warn_of_deviation
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
 from .registry import wait_for_steps
@@ -118,7 +117,8 @@ class MachineHooks(NodeHooks):
         if is_blank or await self._preparation.etcd_exists() is False:
             return NodeOperation(node, needs_slot=False)
         action = partial(self._prepare_power_off, args)
-        if node.is_controlplane and self._accepts_outage and not await self._probe.is_configured(node):
+        accepts_outage = is_outage_accepted(self._control_planes, accept_loss=self._topology.rollout.accept_quorum_loss)
+        if node.is_controlplane and accepts_outage and not await self._probe.is_configured(node):
             # A failed change may have left it off. Etcd then has no quorum to check until this change starts it.
             return NodeOperation(node, StepKind.MACHINE, action, needs_slot=False)
         if await self._is_stopped_in_outage(node):
@@ -187,10 +187,6 @@ class MachineHooks(NodeHooks):
         disk_sizes = self._growing[operation.node.name]
         return VolumeGrowth(task, disk_sizes, await self._credentials(), self._wait_options.report)
 
-    @property
-    def _accepts_outage(self) -> bool:
-        return is_outage_accepted(self._control_planes, accept_loss=self._topology.rollout.accept_quorum_loss)
-
     async def _steps_after_power_off(self, node: Node) -> Sequence[RolloutStep]:
         """Return the steps that share the drain of a machine change, unless that could hold up a repair."""
         planner = self._pairs.planner
@@ -204,10 +200,7 @@ class MachineHooks(NodeHooks):
             needed = [other for other in self._topology.nodes if other.name not in joining]
         for other in needed:
             if await self._gates.survey.is_unhealthy(other):
-                send(ProgramReport(deviating=[node.name]))
-                pulumi.log.warn(
-                    f"{node.name}: is drained again after its machine change, because {other.name} is unhealthy"
-                )
+                warn_of_deviation(node, f"is drained again after its machine change, because {other.name} is unhealthy")
                 return ()
         return steps
 

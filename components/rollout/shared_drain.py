@@ -24,12 +24,11 @@ from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
 
 from ..resources.node import talos_installation
-from .context import RolloutContext, RolloutPart
+from .context import RolloutContext, RolloutPart, warn_of_deviation
 from .gates import Gates
 from .planner import Planner
 from .pull_settings import PullSettings
@@ -172,5 +171,4 @@ def _within(operation: NodeOperation, task: T) -> T:
 
 
 def _warn_of_second_reboot(node: Node, reason: str) -> None:
-    send(ProgramReport(deviating=[node.name]))
-    pulumi.log.warn(f"{node.name}: reboots once more for its config, in the same drain, because {reason}")
+    warn_of_deviation(node, f"reboots once more for its config, in the same drain, because {reason}")
