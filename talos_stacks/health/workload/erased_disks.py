@@ -65,10 +65,7 @@ class LonghornDisks:
     @property
     def erased(self) -> list[ErasedDisk]:
         """The disks that Longhorn reports as changed."""
-        disks: list[ErasedDisk] = []
-        for node in self.nodes:
-            disks += _erased_disks_of(node)
-        return disks
+        return [disk for node in self.nodes for disk in _erased_disks_of(node)]
 
     def describe(
         self, just_erased: Collection[str] = (), kept: Mapping[str, Collection[str]] | None = None
@@ -90,20 +87,16 @@ class LonghornDisks:
                 messages.append((problem, hint))
         return messages
 
-    def can_place(self, replicas: int) -> bool:
-        """Return whether this many nodes have a disk that is not erased."""
-        usable = [node for node in self.nodes if len(_disks_of(node)) > len([*_erased_disks_of(node)])]
-        return len(usable) >= replicas
-
 
 async def find_stuck_volumes(client: Client, disks: LonghornDisks) -> list[str]:
     """Name the degraded volumes that have too few nodes without the erased disks. Raises KubernetesError."""
     if not disks.erased:
         return []
+    usable_nodes = sum(len(_disks_of(node)) > len([*_erased_disks_of(node)]) for node in disks.nodes)
     stuck = []
     for volume in await list_longhorn_objects(client, "volumes"):
         is_degraded = field_of(volume, "status.robustness") == "degraded"
-        if is_degraded and not disks.can_place(field_of(volume, "spec.numberOfReplicas") or 1):
+        if is_degraded and usable_nodes < (field_of(volume, "spec.numberOfReplicas") or 1):
             stuck.append(volume["metadata"]["name"])
     return stuck
 
