@@ -47,6 +47,7 @@ from .rollout.etcd_backup import kubernetes_snapshot_gate
 from .rollout.first_manifests import require_first_workloads, wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
+from .runtime.registry import current_program
 from .runtime.sdk_patches import after_last_step
 from .state.previous import StateReader
 
@@ -462,6 +463,7 @@ class BringUp(pulumi.ComponentResource):
                 self._changing, credentials, wait_options, unlisted
             )
             if has_entries and not self._deployed.is_bootstrapped:
+                current_program().has_first_workloads = True
                 after_last_step(partial(require_first_workloads, args.topology, credentials, wait_options))
 
     def _build_talosconfig(self) -> pulumi.Output[str]:

@@ -26,6 +26,8 @@ class ProgramRegistry:
     """The settings of the foundation, and its network."""
     has_snapshot: bool = False
     """Whether this update has stored its etcd snapshot."""
+    has_first_workloads: bool = False
+    """Whether this update has created a cluster whose workloads it awaits after Pulumi's last step."""
     snapshot_keys: "OwnKeys | None" = None
     """The stack's keys for that snapshot, once the state has been read."""
     folder: Path | None = None

@@ -16,6 +16,8 @@ from talos_stacks.pulumi_state.index import StateIndex
 
 BEGUN, TARGETS, FINISHED = "begunUpdate", "begunTargets", "finishedUpdate"
 """The outputs. Only ``TARGETS`` is a secret, so the other two can be read without the stack's key."""
+HAD_ENTRIES = "hadManifestEntries"
+"""The key in ``FINISHED`` that says that workloads were still to be awaited, after Pulumi had stored that output."""
 KNOWN_FINDINGS = "knownFindings"
 """The output beside ``BEGUN`` that has the keys of the findings that the cluster has run with."""
 
@@ -63,6 +65,8 @@ class BegunUpdate:
     """False if the last update has succeeded. ``targets`` then has only the nodes that it could not query."""
     growing: Collection[str] = ()
     """The nodes whose volumes an unfinished update set out to grow."""
+    had_manifest_entries: bool = False
+    """Whether the last update may have failed for a manifest's workload, after it had stored its end."""
 
     @classmethod
     def of(cls, state: StateIndex) -> "BegunUpdate":
@@ -72,9 +76,8 @@ class BegunUpdate:
         is_unfinished = has_unfinished_update(state)
         begun = state.cluster.outputs(tokens.MACHINE_SECRETS).get(BEGUN) if is_unfinished else None
         growing = tuple((begun or {}).get("growing") or ())
-        if not isinstance(stored, str) or not (is_unfinished or unchecked):
-            return cls(is_unfinished=is_unfinished, growing=growing)
-        update = cls(_unpack(stored), is_unfinished, growing)
+        targets = _unpack(stored) if isinstance(stored, str) and (is_unfinished or unchecked) else {}
+        update = cls(targets, is_unfinished, growing, had_manifest_entries=HAD_ENTRIES in _finished(state))
         return update if is_unfinished else update.only(unchecked)
 
     def only(self, names: Collection[str]) -> "BegunUpdate":

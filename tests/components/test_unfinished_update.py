@@ -16,9 +16,12 @@ from talos_stacks.components.update.unfinished_update import (
     with_unfinished_work,
 )
 
+from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.clients.kubernetes.rollouts import Pending
 from talos_stacks.deployed.state import Ahead, DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.internal_variables import OPEN_PORTS
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, KNOWN_FINDINGS, TARGETS, BegunUpdate, Targets
@@ -172,6 +175,28 @@ async def test_preview_names_a_new_node_that_has_not_joined(program, is_unfinish
     await preview_open_records(replace(STATE, kubeconfig=("urn", "server"), begun=begun), TOPOLOGY)
     expected = [(WORKER, "unverified")] if is_unfinished and not has_node else []
     assert [(record.node, record.kind) for record in reported().unfinished] == expected
+
+
+@pytest.mark.parametrize("is_new_cluster", [False, True])
+@pytest.mark.parametrize("is_open", [False, True])
+async def test_plain_preview_names_the_workload_that_failed_the_last_look(
+    program, is_new_cluster, is_open, monkeypatch
+):
+    workload = Reference("Deployment", "shop", "web", "apps")
+    rollouts = {workload: Pending("0 of 1 pods are available")} if is_open else {}
+    monkeypatch.setattr(unverified, "observe", AsyncMock(return_value=rollouts))
+    registry = ProgramRegistry(has_first_workloads=is_new_cluster and is_open)
+    monkeypatch.setattr(unfinished_update, "current_program", lambda: registry)
+    state = replace(STATE, is_bootstrapped=not is_new_cluster)
+    begun = read_back(program, await finish(program, await begin(program, state)))
+    program.is_preview = True
+    program.nodes.calls.clear()
+    await preview_open_records(replace(STATE, kubeconfig=("urn", "server"), begun=begun), TOPOLOGY)
+    assert not begun.is_unfinished
+    if is_open:
+        assert [record.node for record in reported().unfinished] == [str(workload)]
+    else:
+        assert program.nodes.calls == []
 
 
 async def test_preview_that_cannot_read_the_records_is_incomplete(program, monkeypatch):

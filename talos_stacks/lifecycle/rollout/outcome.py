@@ -43,7 +43,7 @@ class OutcomeCheck:
         self._wait_options = wait_options
         self._changed = changed
         self._slots = asyncio.Semaphore(_CONCURRENCY)
-        self._awaits_manifests = False
+        self.has_manifest_entries = False
         self.failures: Mapping[str, str] = {}
 
     async def repeat_gates(
@@ -55,7 +55,7 @@ class OutcomeCheck:
         """
         answer = await self._read_records(QUICK_PROBE)
         records = OpenRecords.of((), ()) if isinstance(answer, Unknown) else answer  # The last look reads them again.
-        self._awaits_manifests = bool(records.rollouts) and not is_partial
+        self.has_manifest_entries = bool(records.rollouts)
         has_entries = bool(records.records or self._changed.names)
         is_brief = has_entries and (is_partial or await self._is_repair(leaving))
         gates = RepeatedGates(self._topology, self._credentials, self._wait_options, is_brief=is_brief)
@@ -65,7 +65,7 @@ class OutcomeCheck:
 
     async def wait_for_manifests(self) -> None:
         """Wait for the workloads that have entries. Call this after the last step, which may be their repair."""
-        if self._awaits_manifests:
+        if self.has_manifest_entries:
             await wait_for_entries(self._topology, self._credentials, self._wait_options)
 
     async def require_nothing_open(self, besides: str = "") -> None:
