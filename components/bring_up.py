@@ -44,11 +44,10 @@ from .resources.secrets import ManifestSecrets, secret_origins
 from .resources.talos_access import TalosAccess
 from .rollout.dependencies import Dependencies, NodeOrder
 from .rollout.etcd_backup import kubernetes_snapshot_gate
-from .rollout.first_manifests import require_first_workloads, wait_for_first_manifests
+from .rollout.first_manifests import wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
 from .runtime.registry import current_program
-from .runtime.sdk_patches import after_last_step
 from .state.previous import StateReader
 
 _merge_hooks = pulumi.ResourceHookBinding.merge
@@ -458,13 +457,9 @@ class BringUp(pulumi.ComponentResource):
         if is_first:
             unlisted = [item for objects in args.plan.bootstrap_objects.values() for item in objects]
             await usable_cluster.wait_until_usable(self._changing, credentials, wait_options, unlisted)
-            # A snapshot brings its own record. An update that began with a cluster ends with the same check anyway.
-            has_entries = not args.recovery and await record_new_cluster(
-                self._changing, credentials, wait_options, unlisted
-            )
-            if has_entries and not self._deployed.is_bootstrapped:
-                current_program().has_first_workloads = True
-                after_last_step(partial(require_first_workloads, args.topology, credentials, wait_options))
+            if not args.recovery:  # A snapshot brings its own record.
+                has_entries = await record_new_cluster(self._changing, credentials, wait_options, unlisted)
+                current_program().has_first_workloads = has_entries
 
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._args.topology

@@ -7,10 +7,6 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import Condition, Unmet
 from talos_stacks.health.manifest_status import unapplied_manifests, unloaded_manifests
 from talos_stacks.health.polling import WaitOptions, wait
-from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.topology import Topology
-
-from .context import as_run_error
 
 
 async def wait_for_first_manifests(
@@ -34,16 +30,3 @@ async def wait_for_first_manifests(
 
     condition = Condition("Talos to apply its manifests", check)
     await wait([(node, [condition]) for node in control_planes], credentials, wait_options=wait_options)
-
-
-async def require_first_workloads(topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
-    """Wait for the workloads of a new cluster. Raises ``pulumi.RunError``.
-
-    Call this after the last step, so that the user has the kubeconfig to find the cause.
-    """
-    from talos_stacks.lifecycle.manifests.last_check import wait_for_entries  # these are slow to import
-    from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
-
-    await wait_for_entries(topology, credentials, wait_options)
-    with as_run_error(OperationError):
-        await OutcomeCheck(topology, credentials, wait_options).require_nothing_open()

@@ -23,6 +23,7 @@ from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
+from talos_stacks.lifecycle.rollout import outcome
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, KNOWN_FINDINGS, TARGETS, BegunUpdate, Targets
 from talos_stacks.pulumi_state.change_record import ChangeRecord
@@ -195,6 +196,10 @@ async def test_plain_preview_names_the_workload_that_failed_the_last_look(
     assert not begun.is_unfinished
     if is_open:
         assert [record.node for record in reported().unfinished] == [str(workload)]
+        monkeypatch.setattr(outcome, "wait_for_entries", wait := AsyncMock())
+        with pytest.raises(pulumi.RunError, match=str(workload)):
+            await program.last_actions[0]()
+        wait.assert_awaited_once()
     else:
         assert program.nodes.calls == []
 

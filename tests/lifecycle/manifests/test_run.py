@@ -8,10 +8,8 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
-import pulumi
 import pytest
 import yaml
-from talos_stacks.components.rollout.first_manifests import require_first_workloads
 
 from talos_stacks.clients.kubernetes import Client, inventory
 from talos_stacks.clients.kubernetes.objects import Objects
@@ -367,8 +365,8 @@ async def test_open_entry_fails_the_run_until_the_workload_is_healthy(cluster: C
     with monkeypatch.context() as skipped:
         skipped.setenv(SKIP, "1")
         await end_run()
-    with pytest.raises(pulumi.RunError, match=entry):
-        await require_first_workloads(TOPOLOGY, NO_CREDENTIALS, ONE_TRY)
+    with pytest.raises(OperationError, match=entry):
+        await end_run()
     for available in (1, 0):
         set_available(cluster, available)
         await end_run()
