@@ -212,11 +212,8 @@ class Rollout:
 
     def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""
-
-        async def check(args: pulumi.ResourceHookArgs) -> None:
-            await self._gates.migration.wait_until_can_remove(args.name)
-
-        hook = pulumi.ResourceHook("health gate before kubeadm node removal", check)
+        wait = self._gates.migration.wait_until_can_remove
+        hook = pulumi.ResourceHook("health gate before kubeadm node removal", lambda args: wait(args.name))
         return pulumi.ResourceHookBinding(before_create=[hook])
 
     def bootstrap_gate(self) -> pulumi.ResourceHookBinding:
