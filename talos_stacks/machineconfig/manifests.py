@@ -55,8 +55,8 @@ def build_manifest_patches(topology: Topology, sources: Sources, *, inline_secre
         _add(patches, results, inline_secrets=inline_secrets, is_bootstrap_only=name in manifests.bootstrap_only)
     total = TotalSize("the rendered manifests")
     for index, name in enumerate(manifests.folders):
-        results = list(_folder_manifests(topology, sources, index, name, total))
-        _add(patches, results, inline_secrets=inline_secrets, is_bootstrap_only=name in manifests.bootstrap_only)
+        files = list(_folder_manifests(topology, sources, index, name, total))
+        _add(patches, files, inline_secrets=inline_secrets, is_bootstrap_only=name in manifests.bootstrap_only)
     if inline_secrets and manifests.bootstrap_only:
         message = "needs the Cluster component, because these manifests are in no machine config"
         patches.errors.append(Finding.at(("manifests", "bootstrapOnly"), NOTHING, message, "use Cluster, or remove it"))

@@ -33,6 +33,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.machineconfig import make_plan
@@ -137,11 +138,14 @@ class Update:
         if self._topology.rollout.health_checks and not self._topology.held:
             await self._wait_for_manifests()
         wait_options = WaitOptions(timeout=self._topology.rollout.timeout, report=log_progress)
-        unchecked = await record.finish(self._credentials, wait_options, self._rollout.remove_leftover_cordons)
+        check = OutcomeCheck(self._topology, self._credentials, wait_options, record.suspects)
+        await check.repeat_gates(self._rollout.remove_leftover_cordons, record.leaving)
+        unchecked = await record.finish(self._credentials)
         await self._rollout.report_faults()
         self._store_outputs(tokens.CLUSTER, {FINISHED: finished_output(update_id, unchecked)})
         for name in [name for name in self._state if name not in self._configs]:
             await self._remove_node(name)
+        await check.require_nothing_open()
 
     async def _wait_for_manifests(self) -> None:
         for hook in self._rollout.manifest_gate().before_update or ():

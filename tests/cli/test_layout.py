@@ -103,8 +103,8 @@ SCENARIOS = {
         "etcd decrypt snapshot.db plain.db --identity identity",
         "reboot w1 w2 --yes",
         "wipe w1 /dev/sdb --yes",
-        "reset w2 --yes",
         "etcd rejoin cp3 --yes",
+        "reset w2 --yes",
     ],
     "without_quorum": ["etcd status", "etcd restore snapshot.db --yes"],
     "kubeadm": [

@@ -127,10 +127,14 @@ class Oracle:
 
     def _find_short(self):
         """A workload that was short before a node of the batch began stays short until it is back."""
-        finished = self._had_pods.keys() - self._changing
+        finished = self._had_pods.keys() - self._batch()
         found = {name for name in self._missing(finished) if not self._is_down_with_batch(name, finished)}
         self._short = found | (self._short & self._missing(self._had_pods))
         return self._short
+
+    def _batch(self):
+        """A node that has booted takes its pods back only once it is uncordoned."""
+        return self._changing | (set(self._order) & set(self._world.memory.kubernetes.cordoned))
 
     def _missing(self, nodes):
         """Return the workloads that had a pod on one of these nodes, and are not back."""
@@ -163,7 +167,7 @@ class Oracle:
 
     def _is_down_with_batch(self, name, finished):
         """The nodes of a batch take pods down by design. A pod that crashes on a finished node is something else."""
-        is_shared = any(name in self._had_pods[node] for node in self._changing)
+        is_shared = any(name in self._had_pods[node] for node in self._batch())
         statuses = (pod["status"] for pod in self._pods(name) if pod["spec"].get("nodeName") in finished)
         crashes = any("CrashLoopBackOff" in str(status) for status in statuses)
         return is_shared and not crashes and not self._is_daemon_set(name)
