@@ -96,7 +96,7 @@ class RecoveryGate:
         """Return whether a node may not change now. Only a look that begins after this call lets it go."""
         async with self._connect() as client_pool:
             with self._unless_etcd_alarm(machine):
-                is_shared = time.monotonic() < self._shared_until
+                is_shared = time.monotonic() < self._shared_until and not change.is_repair
                 if is_shared and await self._decide(client_pool, machine, change, self._last_look):
                     return True
                 missing = () if change.is_repair else await self._look(client_pool, self._wait_options, machine)
@@ -244,7 +244,8 @@ class RecoveryGate:
 
         async def probe() -> Unmet | None:
             nonlocal item
-            await self._leases.find_cut_off(list(self._list.unverified))  # removes the annotation if the kubelet works
+            if (machine := item.record.machine) and machine in self._list.unverified:
+                await self._leases.find_cut_off([machine])  # removes the annotation if the kubelet works
             item = (found := await find()) or item
             return found.unmet if found else None
 

@@ -6,8 +6,10 @@ import json
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
+from talos_stacks.health.workload.spec import WorkloadCheck
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED, WORKLOADS
 from talos_stacks.lifecycle.node.decision import Change
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from tests.lifecycle.node.outages import refusal, run
 from tests.lifecycle.node.workloads import REBOOT, add_shop, break_network, damage, evict, new_gate
 from tests.memory_cluster.errors import HttpError, RpcError
@@ -59,6 +61,30 @@ async def test_node_whose_pods_cannot_be_listed_waits(memory):
     await damage(memory)
     memory.fail("get nodes/w3", HttpError(500))
     assert await new_gate(memory).must_wait(memory["w3"].ref, REBOOT)
+
+
+async def test_repair_needs_no_answer_of_kubernetes_while_others_wait(memory):
+    add_shop(memory)
+    await damage(memory)
+    gate = new_gate(memory)
+    assert await gate.must_wait(memory["w2"].ref, REBOOT)
+    memory.fail("readyz", HttpError(500))
+    assert not await gate.must_wait(memory["cp1"].ref, Change(is_repair=True))
+
+
+async def test_held_node_is_asked_only_once(memory):
+    add_shop(memory)
+    await damage(memory)
+    memory.kubernetes.annotations("w1")[UNVERIFIED] = "true"
+    gate = NodeGates(memory.control_planes, memory.credentials, memory.wait_options(), WorkloadCheck(), ["w1"]).recovery
+    assert not await gate.must_wait(memory["w2"].ref, REBOOT)
+    await gate.record(memory["w2"].ref, REBOOT)
+    memory.workloads.start_seconds = 1
+    evict(memory, "w2")
+    memory.calls.clear()
+    await gate.wait(memory["w2"].ref)
+    await gate.finish()
+    assert memory.requests("* w1") == []
 
 
 async def test_only_a_fresh_look_lets_a_node_go(memory):
