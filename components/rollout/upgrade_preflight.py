@@ -10,6 +10,7 @@ from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.unmet import Unknown
+from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Node
@@ -85,7 +86,7 @@ class UpgradePreflight(RolloutPart):
 
     async def _wait_for_disruption_budgets(self, nodes: list[NodeRef], credentials: Credentials) -> None:
         drain = self._topology.rollout.drain
-        if not drain.timeout:
+        if not drain.timeout or is_skipped():
             return
         # not needed in a preview
         from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets

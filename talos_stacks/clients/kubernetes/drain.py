@@ -15,7 +15,7 @@ from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, Last
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import tolerates
-from talos_stacks.clients.kubernetes.pods import is_active, is_finished, is_ready, pods_on
+from talos_stacks.clients.kubernetes.pods import is_active, is_failing, is_finished, is_ready, pods_on
 from talos_stacks.findings import join_names, plural
 
 FindWorkloads = Callable[[], Awaitable[Set[Reference]]]
@@ -120,8 +120,8 @@ async def drain(
     An eviction that a budget, a webhook or a busy API server rejects is retried until the timeout.
     The last ready pod of a workload waits for a replacement, and that time does not count.
     Raises ReplacementError if that replacement fails on a Node that the ``guard`` names.
-    An unready pod of a damaged workload stays if its eviction is rejected. A budget that is used up protects even such
-    a pod (pkg/registry/core/pod/storage/eviction.go), so the damage would block its own repair.
+    A crashing pod, or an unready one of a damaged workload, stays if its eviction is rejected. A used-up budget
+    protects it (pkg/registry/core/pod/storage/eviction.go), so the damage would block its own repair.
     """
     clock = asyncio.get_running_loop().time
     start, last_line, targets = clock(), "", _Targets()
@@ -173,12 +173,13 @@ async def _evict_all(
     remaining = {pod.uid: reason for pod, reason in zip(pods, results, strict=True) if reason}
     rejected = {uid for uid, reason in remaining.items() if reason != _TERMINATING}
     unready = [item for item in listed if item["metadata"].get("uid") in rejected and not is_ready(item)]
+    damaged: Set[Reference] = set()
     if unready and find_damaged:
         with contextlib.suppress(KubernetesError):
             damaged = await find_damaged()
-            for item in unready:
-                if not damaged.isdisjoint(controllers_of(item)):
-                    del remaining[item["metadata"]["uid"]]
+    for item in unready:
+        if is_failing(item) or not damaged.isdisjoint(controllers_of(item)):
+            del remaining[item["metadata"]["uid"]]
     return {str(pod): remaining[pod.uid] for pod in pods if pod.uid in remaining}
 
 

@@ -83,6 +83,7 @@ class ChangedNode:
         node: The Node with that name, if it is registered.
         containers: Lists the containers that run on it.
         is_unverified: No gate has seen its kubelet work since its last change.
+        failed_on: The changed Nodes, if the workloads were seen to fail. Scaling them is then no proof of a repair.
     """
 
     old_name: str
@@ -90,6 +91,7 @@ class ChangedNode:
     node: Node | None
     containers: Callable[[], Coroutine[Any, Any, Sequence[Container]]]
     is_unverified: bool = False
+    failed_on: Collection[str] = ()
 
 
 async def _no_containers() -> Sequence[Container]:
@@ -149,6 +151,12 @@ class ShortfallSearch:
         if counted.min_ready_seconds and not count.is_complete:
             ready = min(ready, counted.reported_available)
         needed = min(baseline.ready, len(count.pods)) if counted.wanted is None else counted.needed(baseline.ready)
+        failed_on = self._changed.failed_on
+        if failed_on and counted.wanted == 0 and baseline.controller.group == "apps":
+            seen = "it has failed, and is now scaled to zero"
+            return Shortfall(baseline, f"{baseline.controller} to have a ready pod", seen)
+        crashing = sum(is_failing(pod) and pod["spec"].get("nodeName") in failed_on for pod in unready)
+        needed = max(needed, ready + crashing)
         if ready >= needed or await self._is_short_by_update(baseline, counted):
             self.returned.append(replace(baseline, has_returned=True))
             return None

@@ -258,7 +258,7 @@ class RecoveryGate:
             with contextlib.suppress(*CLIENT_ERRORS):
                 seen += await describe_absent_nodes(await self._list.api(client_pool))
             await self.note_relapses()
-            hint = prefix + _describe_way_out(item)
+            hint = prefix + _describe_way_out(replace(item, record=self._history.added_to(item.record)))
             raise NotReady(error.node, error.waiting_for, seen, hint, waited=error.waited) from None
 
     async def _decide(

@@ -41,6 +41,7 @@ class RecoveryRecord:
         machine: The node or its successor. None if it leaves without one.
         settings: The settings that the change has touched in the machine config.
         steps: The steps that the rollout has taken so far, on this node and on all others.
+        has_failed: The workloads were seen to fail, and are not only listed for a change that has begun.
     """
 
     name: str
@@ -50,6 +51,7 @@ class RecoveryRecord:
     settings: frozenset[str]
     baselines: tuple[Baseline, ...]
     steps: frozenset[TakenStep] = frozenset()
+    has_failed: bool = False
 
     @property
     def deletes_node(self) -> bool:
@@ -96,6 +98,7 @@ class RecoveryRecord:
             "settings": sorted(self.settings),
             "workloads": workloads,
             "steps": steps,
+            "hasFailed": self.has_failed,
             "onNode": [baseline.on_node for baseline in self.baselines[: len(workloads)]],
         }
         return json.dumps(fields, separators=(",", ":"))
@@ -118,9 +121,9 @@ class RecoveryRecord:
             return self
         ascending = sorted((*self.baselines, *earlier.baselines), key=lambda item: (item.ready, item.on_node))
         highest = tuple({baseline.controller: baseline for baseline in ascending}.values())
-        return replace(
-            self, settings=self.settings | earlier.settings, baselines=highest, steps=self.steps | earlier.steps
-        )
+        settings, steps = self.settings | earlier.settings, self.steps | earlier.steps
+        has_failed = self.has_failed or earlier.has_failed
+        return replace(self, settings=settings, baselines=highest, steps=steps, has_failed=has_failed)
 
 
 def records_on(node: Node) -> Iterator[RecoveryRecord]:
@@ -156,6 +159,7 @@ def parse_record(holder: str, text: str) -> RecoveryRecord | None:
             settings=frozenset(map(str, fields["settings"])),
             baselines=baselines,
             steps=frozenset(_parse_steps(steps)),
+            has_failed=bool(fields.get("hasFailed")),
         )
     except (LookupError, ValueError, TypeError, AttributeError):
         return None

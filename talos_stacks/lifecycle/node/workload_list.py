@@ -103,7 +103,8 @@ class WorkloadList:
             is_stuck_elsewhere = any(self.history.is_on_changed_node(item.nodes, name) for item in missing or ())
             if is_stuck_elsewhere and not self.history.has_passed(name):  # Its drain has stopped for such a pod.
                 left = replace(left, steps=left.steps - record.steps)
-            self.records[key] = self.history.added_to(left, missing)
+            has_failed = left.has_failed or missing is None or any(item.stuck_on for item in missing)
+            self.records[key] = replace(self.history.added_to(left, missing), has_failed=has_failed)
         await self._store(client_pool, record)
 
     async def look(self, client_pool: ClientPool, excused: Collection[str] = ()) -> list[Missing] | Unmet:
@@ -255,4 +256,5 @@ class WorkloadList:
         is_untouched = machine.name not in self.history.names
         (self.unverified.add if is_unverified and is_untouched else self.unverified.discard)(machine)
         is_off = is_untouched and name is None and not (node and node.is_reporting and not node.is_foreign)
-        return ChangedNode(record.node_name, machine.name, node, containers, is_unverified=is_unverified), is_off
+        failed_on = {step.node_name for step in record.steps if record.has_failed}
+        return ChangedNode(record.node_name, machine.name, node, containers, is_unverified, failed_on), is_off

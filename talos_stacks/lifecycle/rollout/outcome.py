@@ -6,8 +6,10 @@ from dataclasses import replace
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.health import etcd_alarms
+from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.polling import WaitOptions, label
 from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
+from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.health.try_mode import is_on_trial
 from talos_stacks.health.unmet import Unknown
 from talos_stacks.lifecycle.errors import OperationError
@@ -42,6 +44,7 @@ class OutcomeCheck:
         self._credentials = credentials
         self._wait_options = wait_options
         self._changed = changed
+        self._blank: set[str] = set()
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self.has_manifest_entries = False
         self.failures: Mapping[str, str] = {}
@@ -118,6 +121,8 @@ class OutcomeCheck:
                 try:
                     return await (await client_pool.client(node)).machine_configurations()
                 except TalosError as error:
+                    if await in_maintenance(client_pool, node):
+                        self._blank.add(node.name)
                     return error
 
         async with NODE_PROBE.client_pool(self._credentials) as client_pool:
@@ -125,6 +130,8 @@ class OutcomeCheck:
         return {node.name: answer for node, answer in zip(nodes, answers, strict=True)}
 
     def _describe(self, node: Node, answer: Mapping[str, str] | TalosError) -> str:
+        if node.name in self._blank:
+            return f"{label(node)} is in maintenance mode; {reconfigure_hint(node.name)}"
         if isinstance(answer, TalosError):
             return f"{label(node)} is unreachable: {answer.message}"
         if is_on_trial(answer):

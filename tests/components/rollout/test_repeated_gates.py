@@ -35,6 +35,7 @@ from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.pulumi_state.begun_update import FINISHED, TARGETS, BegunUpdate, Targets
 from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT
+from tests.lifecycle.node.outages import run
 from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
 from tests.memory_cluster.errors import HttpError
 from tests.memory_cluster.storage import Ceph
@@ -424,3 +425,12 @@ async def test_brief_check_does_not_wait_for_the_storage_to_recover(stack):
     topology = stack.topology.model_copy(update={"rollout": rollout})
     await OutcomeCheck(topology, memory.credentials, wait_options(stack)).repeat_gates(is_partial=True)
     assert is_unverified(memory) and memory.clock.now < 60
+
+
+async def test_node_that_was_reset_is_named_with_its_repair(stack):
+    memory = stack.deploy(workers=2)
+    stack.start_update()
+    await run(memory, "removal", "w1")
+    check = OutcomeCheck(stack.topology, memory.credentials, wait_options(stack))
+    (problem,) = [problem for problem in await check.describe_unverified() if problem.startswith("w1")]
+    assert "is in maintenance mode" in problem and "=w1 talos-stacks up --refresh" in problem

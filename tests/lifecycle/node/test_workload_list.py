@@ -131,6 +131,34 @@ async def test_change_while_a_workload_is_scaled_down_does_not_lower_what_it_nee
         await gate.finish()
 
 
+@pytest.mark.parametrize(
+    ("replicas", "has_failed", "is_open"), [(0, True, True), (6, True, True), (0, False, False), (6, False, False)]
+)
+async def test_scaling_is_no_repair_of_a_workload_that_has_failed(memory, replicas, has_failed, is_open):
+    shop = memory.workloads.add("shop", replicas=3, one_per_node=False)
+    gate = new_gate(memory)
+    await gate.record(memory["w1"].ref, REBOOT)
+    crash_on(memory, "w1")
+    if has_failed:
+        with pytest.raises(NotReady):
+            await gate.wait(memory["w1"].ref)
+    memory.workloads.update(shop, replicas=replicas)
+    assert await new_gate(memory).must_wait(memory["w2"].ref, REBOOT) is is_open
+    crash_on(memory)
+    memory.workloads.update(shop, replicas=3)
+    assert not await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
+
+
+async def test_error_names_the_earlier_node_on_which_the_pod_fails(memory):
+    memory.workloads.add("shop", replicas=3)
+    gate = new_gate(memory)
+    await pass_node(gate, memory["w1"])
+    await gate.record(memory["w2"].ref, REBOOT)
+    crash_on(memory, "w1")
+    with pytest.raises(NotReady, match="revert the last change of w1,"):
+        await gate.wait(memory["w2"].ref)
+
+
 async def test_record_that_requires_fewer_pods_does_not_hide_a_relapse(memory):
     memory.workloads.add("shop", replicas=3)
     gate = new_gate(memory)
@@ -253,14 +281,20 @@ async def test_control_plane_waits_if_its_drain_would_evict_a_pod_that_is_needed
     assert await new_gate(memory).must_wait(memory["cp1"].ref, CONFIG)
 
 
-@pytest.mark.parametrize(("is_listed", "crashes"), [(True, True), (False, True), (True, False)])
-async def test_drain_leaves_only_an_unready_pod_of_a_listed_workload_to_its_budget(memory, is_listed, crashes):
+@pytest.mark.parametrize(
+    ("is_listed", "pod", "is_left"),
+    [(True, "unready", True), (False, "unready", False), (False, "crashing", True), (True, "ready", False)],
+)
+async def test_drain_leaves_a_pod_that_is_part_of_the_damage_to_its_budget(memory, is_listed, pod, is_left):
     shop = add_shop(memory)
     memory.workloads.budgets.add(shop, maxUnavailable=1)
     if is_listed:
         await new_gate(memory).record(memory["w2"].ref, REBOOT)
-    crash_on(memory, "w2", "w1" if crashes else "")
-    if is_listed and crashes:
+    crash_on(memory, "w2", "w1" if pod == "crashing" else "")
+    if pod == "unready":
+        memory.workloads.start_seconds = 1000
+        memory["w1"].boot()
+    if is_left:
         await asyncio.wait_for(run(memory, "reboot", "w1"), 60)
         assert "Reboot w1" in memory.changes
     else:
