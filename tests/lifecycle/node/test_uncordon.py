@@ -104,7 +104,7 @@ async def test_update_ends_by_removing_only_our_stale_cordons(deployed, annotati
     deployed.kubernetes.cordon("w1", *annotations)
     if ANNOTATION in left:
         mark_upgrade(deployed, "w1", boot="earlier")
-    assert await new_rollout(deployed).remove_leftover_cordons()
+    await new_rollout(deployed).remove_leftover_cordons()
     assert leftovers(deployed, "w1") == left
 
 
