@@ -152,7 +152,7 @@ class BringUp(pulumi.ComponentResource):
         )
         self._membership_hooks = _merge_hooks(
             _merge_hooks(import_gate, self._endpoints.replacement_hooks),
-            replacement_hooks(topology, self._deployed.memberships),
+            replacement_hooks(topology, self._deployed.memberships - self._deployed.never_joined),
         )
 
     def _import_gate(self) -> pulumi.ResourceHookBinding:
@@ -454,6 +454,10 @@ class BringUp(pulumi.ComponentResource):
             return
         shown = visible_manifests(args.plan)
         await wait_for_first_manifests(args.topology.controlplanes, shown, credentials, wait_options)
+        if is_first and self._deployed.is_from_pki and not args.recovery:  # A snapshot brings its own bindings.
+            from .rollout.kubeadm_admins import bind_kubeadm_admins
+
+            await bind_kubeadm_admins(self._changing, credentials, wait_options)
         if is_first:
             unlisted = [item for objects in args.plan.bootstrap_objects.values() for item in objects]
             await usable_cluster.wait_until_usable(self._changing, credentials, wait_options, unlisted)

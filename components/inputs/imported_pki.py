@@ -12,6 +12,8 @@ import pulumi
 
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.health.reconfigure import RECONFIGURE, may_reconfigure
+from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pem import certificate_problem, key_problem
 from talos_stacks.machinery.pki import is_talos_kubernetes_ca
@@ -55,7 +57,7 @@ async def check_endpoint(
     if ca is None or not ca.key:
         return
     is_from_talos = is_talos_kubernetes_ca(ca)
-    if is_from_talos and not deployed.has_imported_secrets:
+    if is_from_talos and not (deployed.has_imported_secrets or deployed.is_from_pki):
         return
     is_new = not deployed.is_bootstrapped
     has_joins = is_new or bool(replaced) or any(node.name not in deployed.joined for node in topology.nodes)
@@ -73,7 +75,7 @@ async def check_endpoint(
     elif cluster:
         _report_unchecked(topology, cluster.problem, is_error=needs_proof and os.environ.get(NO_KUBEADM) != "1")
     elif is_new and topology.bootstrap_given is None:
-        _warn_of_empty_cluster(topology)
+        _announce_empty_cluster(topology, deployed)
 
 
 async def _find_cluster(topology: Topology, ca: KeyPair, within: float) -> "RunningCluster | None":
@@ -128,10 +130,14 @@ def _report_unchecked(topology: Topology, problem: str, *, is_error: bool) -> No
     pulumi.log.warn(str(Finding.at(("endpoint",), topology.endpoint, message, hint)))
 
 
-def _warn_of_empty_cluster(topology: Topology) -> None:
-    message = (
-        "does not answer, so this update will create an empty cluster with the imported CAs, unless the nodes already"
-        " run as a Talos cluster"
-    )
+def _announce_empty_cluster(topology: Topology, deployed: DeployedState) -> None:
+    message = "does not answer, so this update will create an empty cluster with the imported CAs"
     hint = f"to migrate a kubeadm cluster instead, add the `kubeadm` section first ({_MANUAL})"
+    if deployed.is_from_pki:
+        pulumi.log.info(str(Finding.at(("endpoint",), topology.endpoint, message, hint)))
+        return
+    message += ", unless the nodes already run as a Talos cluster"
+    known = {*blank_machines(topology, ()), *deployed.configured}
+    if names := [node.name for node in topology.nodes if node.name not in known and not may_reconfigure(node.name)]:
+        hint = f"if their consoles show maintenance mode, confirm that with {RECONFIGURE}={','.join(names)}; {hint}"
     pulumi.log.warn(str(Finding.at(("endpoint",), topology.endpoint, message, hint)))

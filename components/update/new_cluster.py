@@ -66,8 +66,10 @@ async def require_free_endpoint(topology: Topology, ca: KeyPair | None, deployed
     if not answers:
         return
     taken = [server for server, crt in answers.items() if ca is None or not is_issued_by(crt, ca.crt)]
-    if ca and deployed.is_import(topology):
-        if await _has_configured_machine(topology):
+    if deployed.is_from_pki and not deployed.memberships:  # No node has its config yet, so none of them answers.
+        taken = list(answers)
+    elif ca and (deployed.is_import(topology) or deployed.is_from_pki):
+        if deployed.is_import(topology) and await _has_configured_machine(topology):
             return  # The import of each node checks the secrets.
         if not taken and await _lists_only_other_nodes(topology, ca, within):  # The copy has the original's secrets.
             taken = list(answers)

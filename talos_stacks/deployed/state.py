@@ -232,12 +232,21 @@ class DeployedState(DeployedCluster):
         """Fill an empty instance in a state migration. Only the deprecated ``BringUp`` needs this; use `of`."""
         vars(self).update(vars(self.of(StateIndex(args.old_state))))
 
-    def with_import_of(self, topology: Topology) -> "DeployedState":
-        """Return this state, with imported secrets if the stack file imports them."""
-        return replace(self, has_imported_secrets=self.has_imported_secrets or bool(topology.secrets.import_from))
+    def with_import_of(self, topology: Topology, *, is_pki: bool = False) -> "DeployedState":
+        """Return this state, with imported secrets if the stack file imports them. ``is_pki`` describes their source.
+
+        What the state says about its secrets overrides the source, which the user may have changed or deleted since.
+        """
+        is_undecided = not (self.is_marked_as_import or self.is_bootstrapped or self.kubeadm_control_planes)
+        if not topology.kubeadm and (self.is_from_pki or (is_pki and is_undecided)):
+            return replace(self, has_imported_secrets=False, is_from_pki=True)
+        is_imported = self.has_imported_secrets or bool(topology.secrets.import_from)
+        return replace(self, has_imported_secrets=is_imported, is_from_pki=False)
 
     def is_import(self, topology: Topology) -> bool:
-        """Return whether the stack file imports the secrets, or did so in a first update that has not finished."""
+        """Return whether the stack file imports a cluster's secrets, or did so in an unfinished first update."""
+        if self.is_from_pki:
+            return False
         was_imported = self.has_imported_secrets or bool(self.import_from)
         return bool(topology.secrets.import_from) or (was_imported and self.kubeconfig is None)
 
@@ -334,6 +343,11 @@ class DeployedState(DeployedCluster):
     def cluster_name(self) -> str:
         """The cluster's name in the applied configs. It is empty before the first one."""
         return next((node.cluster_name for node in self.nodes.values()), "")
+
+    @property
+    def never_joined(self) -> frozenset[str]:
+        """The nodes that a refresh found in maintenance mode, and that have left nothing in a cluster to remove."""
+        return frozenset(self.reset_nodes - self.nodes.keys() if self.is_bootstrapped else self.reset_nodes)
 
     @property
     def configured(self) -> frozenset[str]:

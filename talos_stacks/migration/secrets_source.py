@@ -1,19 +1,22 @@
 """Read and validate the machine secrets that a stack imports. Findings never contain a secret value."""
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from talos_stacks.findings import Finding
 from talos_stacks.machinery import Bundle, KeyPair
-from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml, secrets_finding
+from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml
 from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm import pki
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.utilities import limits
+
+Locate = Callable[[str, str], Finding]
+"""Makes a finding at the source's key from a message and a hint."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +41,8 @@ class SecretsSource:
     """The Kubernetes CA with its key, from any kind of source."""
     etcd_ca: KeyPair | None = field(default=None, repr=False)
     """The etcd CA with its key, from any kind of source."""
+    is_pki: bool = False
+    """Whether the source is a kubeadm PKI. It has no Talos CA, so no Talos node can run with these secrets yet."""
 
 
 def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str | None]) -> SecretsSource | None:
@@ -45,36 +50,30 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
 
     ``secrets`` holds the stack's secrets by key. A value is None if it is set but unreadable without the passphrase.
     """
-    source = topology.secrets.import_from
-    if source is None:
+    name = topology.secrets.import_from
+    if name is None:
         return None
-    path, finding = folder / source, partial(Finding.at, ("secrets", "importFrom"), source)
-    missing: tuple[Finding, ...] = ()
+    path, finding = folder / name, partial(Finding.at, ("secrets", "importFrom"), name)
     try:
-        missing = tuple(finding(*problem) for problem in _missing_input(source, path, secrets))
-        imported = _import(source, path, secrets)
-    except SecretsImportError as error:
-        return SecretsSource(
-            path, tuple(finding(problem.message, problem.hint) for problem in error.findings), missing=missing
-        )
+        source = _read(name, path, secrets, finding)
     except UnicodeDecodeError:
         return SecretsSource(path, (finding("is not UTF-8 text", "generate it with `talosctl gen secrets`"),))
     except OSError as error:
         file_name = "" if error.filename in (None, str(path)) else f"{Path(error.filename).name} "
         return SecretsSource(path, (finding(f"{file_name}cannot be read: {error.strerror}", limits.read_hint(error)),))
-    if imported is None:
-        return SecretsSource(path, missing=missing)
-    warnings = tuple(finding(problem.message, problem.hint) for problem in imported.warnings)
-    is_usable_directly = source != MACHINE_SECRETS_KEY and path.is_file() and not imported.is_converted
-    text = "" if missing or is_usable_directly else write_secrets_yaml(imported.bundle)
-    # A kubeadm PKI has no Talos CA, so a new one is generated on every read.
-    cas = [imported.bundle.k8s, *([] if path.is_dir() else [imported.bundle.os])]
-    encoded = frozenset(encode_pem(ca.crt) for ca in cas)
-    kubernetes_cas = imported.bundle.k8s.crt + imported.bundle.k8s_aggregator.crt
-    bundle = None if path.is_dir() else imported.bundle
-    return SecretsSource(
-        path, (), warnings, missing, encoded, text, kubernetes_cas, bundle, imported.bundle.k8s, imported.bundle.etcd
-    )
+    if source.is_pki and topology.kubeadm and BOOTSTRAP_TOKEN_KEY not in secrets:
+        message = f"is a kubeadm PKI, so a migration also needs a bootstrap token in the secret {BOOTSTRAP_TOKEN_KEY}"
+        hint = f"set it with `talos-stacks pulumi config set --secret {BOOTSTRAP_TOKEN_KEY}`"
+        return replace(source, missing=(finding(message, hint),), text="")
+    return source
+
+
+def pki_source(path: Path, files: Mapping[str, str], token: str | None, finding: Locate) -> SecretsSource:
+    """Validate the files of a kubeadm PKI. Each call generates another Talos CA, and a token if none is given."""
+    source = _validate(path, partial(pki.import_pki, files, token), finding, is_file=False)
+    kubernetes_ca = [source.kubernetes_ca] if source.kubernetes_ca else []
+    certificates = frozenset(encode_pem(ca.crt) for ca in kubernetes_ca)
+    return replace(source, bundle=None, ca_certificates=certificates, is_pki=True)
 
 
 def pki_files(folder: Path) -> dict[str, str]:
@@ -84,34 +83,45 @@ def pki_files(folder: Path) -> dict[str, str]:
     return {name: limits.read_text(path, errors="surrogateescape") for name, path in paths.items() if path.is_file()}
 
 
-def _missing_input(source: str, path: Path, secrets: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
-    if source == MACHINE_SECRETS_KEY:
-        if MACHINE_SECRETS_KEY not in secrets:
-            message = "is not a secret of this stack, but a new cluster needs it"
+def _read(name: str, path: Path, secrets: Mapping[str, str | None], finding: Locate) -> SecretsSource:
+    token = secrets.get(BOOTSTRAP_TOKEN_KEY)
+    if name == MACHINE_SECRETS_KEY:
+        if name not in secrets:
             hint = (
-                f"set it with `talos-stacks kubeadm import` or"
-                f" `talos-stacks pulumi config set --secret {source} < secrets.yaml`"
+                f"set it with `talos-stacks kubeadm import` or `talos-stacks pulumi config set --secret {name} <"
+                " secrets.yaml` before the first `talos-stacks up`"
             )
-            yield message, f"{hint} before the first `talos-stacks up`"
-    elif not path.exists():
-        yield "is missing, but a new cluster needs it", "provide it before the first `talos-stacks up`"
-    elif path.is_dir() and BOOTSTRAP_TOKEN_KEY not in secrets:
-        message = (
-            "is a kubeadm PKI directory, so a new cluster also needs a bootstrap token in"
-            f" the secret {BOOTSTRAP_TOKEN_KEY}"
-        )
-        yield message, f"set it with `talos-stacks pulumi config set --secret {BOOTSTRAP_TOKEN_KEY}`"
-
-
-def _import(source: str, path: Path, secrets: Mapping[str, str | None]) -> ImportedSecrets | None:
-    """Import the secrets, or return None if they are missing or cannot be decrypted."""
-    if source == MACHINE_SECRETS_KEY:
-        stored = secrets.get(MACHINE_SECRETS_KEY)
-        return None if stored is None else import_secrets_yaml(stored)
+            missing = finding("is not a secret of this stack, but a new cluster needs it", hint)
+            return SecretsSource(path, missing=(missing,))
+        if (stored := secrets[name]) is None:
+            return SecretsSource(path)
+        if files := pki.unpack(stored):
+            return pki_source(path, files, token, finding)
+        return _validate(path, partial(import_secrets_yaml, stored), finding, is_file=False)
     if path.is_dir():
-        return pki.import_pki(pki_files(path), secrets.get(BOOTSTRAP_TOKEN_KEY))
+        return pki_source(path, pki_files(path), token, finding)
     if not path.exists():
-        return None
+        missing = finding("is missing, but a new cluster needs it", "provide it before the first `talos-stacks up`")
+        return SecretsSource(path, missing=(missing,))
     if not path.is_file():  # a pipe would block, and only its first reader would get the content
-        raise SecretsImportError([secrets_finding("", "is not a regular file", "save the secrets to a regular file")])
-    return import_secrets_yaml(limits.read_text(path))
+        return SecretsSource(path, (finding("is not a regular file", "save the secrets to a regular file"),))
+    return _validate(path, partial(import_secrets_yaml, limits.read_text(path)), finding, is_file=True)
+
+
+def _validate(path: Path, load: Callable[[], ImportedSecrets], finding: Locate, *, is_file: bool) -> SecretsSource:
+    """``is_file`` says that ``path`` is a secrets.yaml, which the provider can read unless it needs a conversion."""
+    try:
+        imported = load()
+    except SecretsImportError as error:
+        return SecretsSource(path, tuple(finding(problem.message, problem.hint) for problem in error.findings))
+    bundle = imported.bundle
+    return SecretsSource(
+        path,
+        warnings=tuple(finding(problem.message, problem.hint) for problem in imported.warnings),
+        ca_certificates=frozenset(encode_pem(ca.crt) for ca in (bundle.k8s, bundle.os)),
+        text="" if is_file and not imported.is_converted else write_secrets_yaml(bundle),
+        kubernetes_cas=bundle.k8s.crt + bundle.k8s_aggregator.crt,
+        bundle=bundle,
+        kubernetes_ca=bundle.k8s,
+        etcd_ca=bundle.etcd,
+    )

@@ -17,6 +17,8 @@ IS_NEW = "isNew"
 """The output of ``BringUp`` that says that this update, or an unfinished one before it, has started an empty etcd."""
 IS_IMPORTED = "isImported"
 """The output of ``MachineSecrets`` that keeps the guards of an unfinished import on if ``importFrom`` is removed."""
+FROM_PKI = "fromPki"
+"""The output of ``MachineSecrets`` that says that this stack has generated the Talos CA for a kubeadm PKI."""
 STOP_FOR_EARLIER_RELEASES = {"contract": "v0.8"}
 """The output of ``BringUp`` that keeps releases before 0.8.0 from updating the stack.
 
@@ -68,6 +70,10 @@ class DeployedCluster:
 
     Pulumi keeps an import ID only until the next update, so `with_import_of` adds what the stack file says.
     """
+    is_marked_as_import: bool = False
+    """The output ``IS_IMPORTED``. Unlike an import ID, it shows that the Talos CA was imported too."""
+    is_from_pki: bool = False
+    """Whether this is a new cluster with the CAs of a kubeadm PKI. No other stack's machine has its Talos CA."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedCluster":
@@ -77,7 +83,8 @@ class DeployedCluster:
         memberships, facts = state.recorded(tokens.MEMBERSHIP), state.outputs(tokens.BRING_UP)
         bootstrap = state.only(tokens.BOOTSTRAP)
         secrets = (platform or state).only(tokens.SECRETS)
-        is_marked = (platform or state).outputs(tokens.MACHINE_SECRETS).get(IS_IMPORTED) is True
+        marks = (platform or state).outputs(tokens.MACHINE_SECRETS) if secrets else {}
+        is_marked, is_from_pki = marks.get(IS_IMPORTED) is True, marks.get(FROM_PKI) is True
         left = frozenset(name for name, item in memberships.items() if item.is_pending_replacement)
         rejoining = _rejoining_nodes(state)
         is_recorded = facts.get("bootstrap", _UNKNOWN) != _UNKNOWN or state.only(tokens.KUBECONFIG) is not None
@@ -104,7 +111,9 @@ class DeployedCluster:
                 for node in item.inputs.get("controlPlanes") or ()
                 if node.get("kubeadm")
             ),
-            has_imported_secrets=secrets is not None and (secrets.is_imported or is_marked),
+            has_imported_secrets=secrets is not None and (secrets.is_imported or is_marked) and not is_from_pki,
+            is_marked_as_import=is_marked,
+            is_from_pki=is_from_pki,
         )
 
     @property

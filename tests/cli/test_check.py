@@ -279,14 +279,6 @@ def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run
 def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
     edit(checkout, "generate: true", "importFrom: pki")
     write(files := pki(), checkout / "pki")
-    code, _, err = run("check")
-    assert code == 0
-    assert err == (
-        "warning: Pulumi.lab.yaml: secrets.importFrom: pki is a kubeadm PKI directory, so a new cluster also needs a"
-        " bootstrap token in the secret bootstrapToken; set it with"
-        " `talos-stacks pulumi config set --secret bootstrapToken`\n"
-    )
-    edit(checkout, "config:\n", "config:\n  talos-stacks:bootstrapToken: {secure: v1:abc:def}\n")
     assert run("check")[::2] == (0, "")
     write({"ca.key": files["etcd/ca.key"], "sa.key": ""}, checkout / "pki")
     code, out, _ = run("check")

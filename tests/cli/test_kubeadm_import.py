@@ -9,7 +9,10 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks.machinery import read_secrets_yaml
+from talos_stacks.migration.secrets_source import secrets_source
+from talos_stacks.topology import load
 from tests.cli.support import Run
+from tests.components.options import cluster
 from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm.fake_pki import TOKEN, packed, pki, write
 
@@ -57,6 +60,16 @@ def test_folder_is_imported_once_as_a_stack_secret(secrets: Secrets, files: Mapp
     assert len(hidden) > 9 and not any(value in out + err for value in (TOKEN, *hidden))
     before = dict(secrets)
     assert run("kubeadm", "import", "pki", "--token", "token")[:2] == (0, out) and secrets == before
+
+
+def test_without_a_token_only_the_pki_is_stored(secrets: Secrets, files: Mapping[str, str], checkout: Path, run: Run):
+    assert run("kubeadm", "import", "pki")[0] == 0
+    topology = load(cluster("lab") | {"secrets": {"importFrom": "machineSecrets"}})
+    source = secrets_source(topology, checkout, secrets)
+    assert source.is_pki and source.kubernetes_ca.key == files["ca.key"] and not (source.errors or source.missing)
+    before = dict(secrets)
+    write(pki(), checkout / "other")
+    assert (run("kubeadm", "import", "pki")[0], run("kubeadm", "import", "other")[0], secrets) == (0, 1, before)
 
 
 def test_different_existing_secrets_are_not_replaced(secrets: Secrets, checkout: Path, run: Run) -> None:

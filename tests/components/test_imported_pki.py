@@ -175,6 +175,12 @@ async def test_imported_or_migrated_cluster_is_queried_only_if_a_node_joins(api,
             await check(state, origin, **change)
 
 
+async def test_pki_is_checked_whatever_the_subject_of_its_ca(api, check):
+    api.use(secrets("talos").k8s)
+    with pytest.raises(pulumi.RunError, match="kubeadm: is missing"):
+        await check(DeployedState(is_from_pki=True), "talos")
+
+
 async def test_generated_secrets_need_no_query(check):
     assert not await check(GROWING, "talos")
 

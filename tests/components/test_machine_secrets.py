@@ -66,13 +66,11 @@ def test_talosctl_secrets_file_is_imported_directly(tmp_path: Path) -> None:
             "nowhere.yaml",
             "nowhere.yaml is missing, but a new cluster needs it; provide it before the first `talos-stacks up`",
         ),
-        ("{pki}", "so a new cluster also needs a bootstrap token in the secret bootstrapToken; set it with"),
     ],
 )
-def test_missing_source_is_rejected_for_new_cluster(tmp_path: Path, source: str, message: str) -> None:
-    write(pki(), tmp_path)
+def test_missing_source_is_rejected_for_new_cluster(source: str, message: str) -> None:
     with pytest.raises(pulumi.RunError) as caught:
-        import_id(source.format(pki=tmp_path))
+        import_id(source)
     assert str(caught.value).startswith("1 error; nothing was changed\n") and message in str(caught.value)
 
 

@@ -164,6 +164,17 @@ async def test_blank_machines_with_imported_secrets_do_not_take_the_vip(server, 
         await check(IMPORT, authority=authority)
 
 
+async def test_cluster_from_a_pki_takes_no_endpoint_of_another_cluster_with_that_pki(server, monkeypatch):
+    monkeypatch.setattr(new_cluster, "demands_certificate", AsyncMock(return_value=True))
+    resumed = DeployedState(is_from_pki=True, memberships={"cp-1"})
+    for listed, state in ((NODE["address"], DeployedState(is_from_pki=True)), ("127.9.0.11", resumed)):
+        listing(monkeypatch, listed)
+        with pytest.raises(pulumi.RunError, match=VIP):
+            await check(IMPORT, authority="one", state=state)
+    listing(monkeypatch, NODE["address"])
+    await check(IMPORT, authority="one", state=resumed)
+
+
 async def test_restore_passes_what_is_left_of_its_own_cluster(server, monkeypatch):
     listing(monkeypatch, "127.9.0.11", NODE["address"])
     await check(IMPORT, authority="one")

@@ -1,5 +1,6 @@
 """Convert a kubeadm cluster's PKI to Talos machine secrets."""
 
+import json
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
@@ -35,7 +36,7 @@ def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None
 
     Args:
         files: The contents of FILES, by name.
-        token: A bootstrap token of the cluster, or None if it is set but cannot be read yet.
+        token: A bootstrap token of the cluster, or None to generate one.
         now: The time at which the certificates must be valid. Defaults to the current time.
     """
     files = {name: text for name, text in files.items() if text.strip()}
@@ -55,6 +56,22 @@ def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None
             )
         )
     return validate_secrets(bundle, _LOCATIONS, errors, now)
+
+
+def pack(files: Mapping[str, str]) -> str:
+    """Return the files as one text, which a stack secret can hold."""
+    return json.dumps(files, sort_keys=True)
+
+
+def unpack(text: str) -> dict[str, str]:
+    """Return the files in the result of `pack`, or none for any other text, such as a secrets.yaml."""
+    try:
+        document = json.loads(text)
+    except (ValueError, RecursionError):
+        return {}
+    if not isinstance(document, dict):
+        return {}
+    return {name: document[name] for name in FILES if isinstance(document.get(name), str)}
 
 
 def _missing_files(files: Mapping[str, str]) -> Iterator[Finding]:

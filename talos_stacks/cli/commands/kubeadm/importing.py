@@ -4,6 +4,8 @@ import argparse
 import getpass
 import sys
 import tarfile
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path, PurePosixPath
 
 from talos_stacks.cli.deployed import backend
@@ -16,7 +18,7 @@ from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
 from talos_stacks.machinery.authority import describe_ca
 from talos_stacks.machinery.importing import SecretsImportError
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
-from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki
+from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki, pack
 from talos_stacks.migration.secrets_source import pki_files
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.utilities import limits, terminal_clock
@@ -31,9 +33,10 @@ DIR is a copy of a control plane's /etc/kubernetes/pki. These files are read:
 {", ".join(FILES)}.
 With -, they are read from a tar archive on standard input and never written to disk.
 
---token provides a bootstrap token of the cluster. It is read from a file or standard input, because
-arguments end up in the shell's history."""
+To migrate a running cluster, give one of its bootstrap tokens with --token. It is read from a file or
+standard input, because arguments end up in the shell's history. For a new cluster, omit --token."""
 _EPILOG = f"""examples:
+  talos-stacks kubeadm import pki --stack prod
   talos-stacks kubeadm import pki --token token.txt --stack prod
   ssh cp-01 sudo tar ch -C /etc/kubernetes pki | talos-stacks kubeadm import - --stack prod --token \\
     <(ssh cp-01 sudo {CREATE_TOKEN})"""
@@ -45,9 +48,7 @@ def add(parsers: Parsers) -> None:
         parsers, "import", run, summary="import the cluster's CAs and keys", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument("folder", metavar="DIR", help="the PKI directory, or - for a tar archive on standard input")
-    parser.add_argument(
-        "--token", metavar="FILE", required=True, help="a file with a bootstrap token, or - for standard input"
-    )
+    parser.add_argument("--token", metavar="FILE", help="a file with a bootstrap token, or - for standard input")
     add_stack_option(parser, SINGLE_STACK)
 
 
@@ -58,13 +59,17 @@ def run(options: argparse.Namespace) -> int:
         raise CliError("standard input can provide the files or the token, not both; put the token in a file")
     files = _read_archive() if options.folder == "-" else _read_folder(Path(options.folder))
     try:
-        imported = import_pki(files, _read_token(options.token))
+        imported = import_pki(files, None if options.token is None else _read_token(options.token))
     except SecretsImportError as error:
         problems = (f"{finding.message}; {finding.hint}" for finding in error.findings)
         raise CliError("\n".join(["this PKI cannot be imported; nothing was changed", *problems])) from None
     for finding in imported.warnings:
         warn(f"{finding.message}; {finding.hint}")
-    _store(stack, imported.bundle)
+    if options.token is None:
+        # A stored Talos CA could be that of running nodes, so the first update would not trust a blank machine.
+        _store(stack, pack(files), is_same=lambda stored: stored == pack(files))
+    else:
+        _store(stack, write_secrets_yaml(imported.bundle), is_same=partial(_is_same_cluster, bundle=imported.bundle))
     for attribute, name in CAS.items():
         print_result(f"{name}.crt: {describe_ca(getattr(imported.bundle, attribute).crt)}")
     print_progress(f"the cluster in {stack.path.name} must have:\n  secrets: {{ importFrom: {MACHINE_SECRETS_KEY} }}")
@@ -115,13 +120,13 @@ def _read_token(source: str) -> str:
     return limits.read_text(Path(source), limits.DATA_BYTES, errors="replace")
 
 
-def _store(stack: StackFile, bundle: Bundle) -> None:
+def _store(stack: StackFile, text: str, *, is_same: Callable[[str], bool]) -> None:
     """Store the machine secrets. Existing ones are kept, because nodes may already use their generated parts."""
     stored = backend.secret_config(stack).get(MACHINE_SECRETS_KEY)
     if stored is None:
-        backend.set_secret(stack, MACHINE_SECRETS_KEY, write_secrets_yaml(bundle))
+        backend.set_secret(stack, MACHINE_SECRETS_KEY, text)
         print_progress(f"stored {MACHINE_SECRETS_KEY} as a secret of stack {stack.name}; commit {stack.path.name}")
-    elif not _is_same_cluster(stored, bundle):
+    elif not is_same(stored):
         raise CliError(
             f"stack {stack.name} already has different {MACHINE_SECRETS_KEY}; nothing was"
             " changed. If no node uses them, run"

@@ -40,8 +40,9 @@ class Kind:
 
 NAMESPACE, SECRET = Kind("v1", "Namespace", namespaced=False), Kind("v1", "Secret")
 ROLE, ROLE_BINDING = (Kind("rbac.authorization.k8s.io/v1", name) for name in ("Role", "RoleBinding"))
+CLUSTER_ROLE_BINDING = Kind(ROLE.api_version, "ClusterRoleBinding", namespaced=False)
 CONFIG_MAP = Kind("v1", "ConfigMap")
-BUILT_IN = (NAMESPACE, SECRET, CONFIG_MAP, ROLE, ROLE_BINDING)
+BUILT_IN = (NAMESPACE, SECRET, CONFIG_MAP, ROLE, ROLE_BINDING, CLUSTER_ROLE_BINDING)
 DAEMON_SET = Kind("apps/v1", "DaemonSet")
 _TALOS_ACCOUNT = Kind("talos.dev/v1alpha1", "ServiceAccount")
 _DEFINITION = "/lab/serviceaccounts.talos.dev"

@@ -5,7 +5,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from talos_stacks.simulator.machine.http import Request, Response
-from talos_stacks.simulator.machine.mini_apiserver.objects import ROLE, ROLE_BINDING, Kind, Objects
+from talos_stacks.simulator.machine.mini_apiserver.objects import (
+    CLUSTER_ROLE_BINDING,
+    ROLE,
+    ROLE_BINDING,
+    Kind,
+    Objects,
+)
 
 ADMIN = "system:masters"
 _RULES_REVIEW = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
@@ -35,17 +41,28 @@ async def is_allowed(objects: Objects, request: Request, verb: str, kind: Kind, 
     )
 
 
-async def _rules(objects: Objects, request: Request, namespace: str) -> list[_Rule]:
+async def is_admin(objects: Objects, request: Request) -> bool:
+    """Return whether the client may do everything. ``cluster-admin`` is the only ClusterRole that is simulated."""
     if ADMIN in request.organizations:
+        return True
+    bindings = await objects.list_all(CLUSTER_ROLE_BINDING, "")
+    return any(_is_bound(request, binding) and binding["roleRef"]["name"] == "cluster-admin" for binding in bindings)
+
+
+async def _rules(objects: Objects, request: Request, namespace: str) -> list[_Rule]:
+    if await is_admin(objects, request):
         return [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}]
-    subjects = {("User", request.name), *(("Group", group) for group in _groups(request))}
     rules: list[_Rule] = []
     for binding in await objects.list_all(ROLE_BINDING, namespace) if namespace else ():
-        is_bound = any((subject["kind"], subject["name"]) in subjects for subject in binding.get("subjects") or ())
-        if is_bound and binding["roleRef"]["kind"] == ROLE.name:
+        if _is_bound(request, binding) and binding["roleRef"]["kind"] == ROLE.name:
             role = await objects.get(ROLE, namespace, binding["roleRef"]["name"]) or {}
             rules += role.get("rules") or ()
     return rules
+
+
+def _is_bound(request: Request, binding: Mapping[str, Any]) -> bool:
+    subjects = {("User", request.name), *(("Group", group) for group in _groups(request))}
+    return any((subject["kind"], subject["name"]) in subjects for subject in binding.get("subjects") or ())
 
 
 def _groups(request: Request) -> list[str]:

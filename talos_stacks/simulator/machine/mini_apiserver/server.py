@@ -203,7 +203,7 @@ class KubeApi:
         match = pods.PATH.fullmatch(path)
         if match is None:
             return await self._serve_objects(path, request)
-        if rbac.ADMIN not in request.organizations:
+        if not await rbac.is_admin(self._objects, request):
             return failure(403, f"User {request.name!r} cannot access {path}")
         return pods.serve(self._objects.simulated, request, match)
 
@@ -217,7 +217,7 @@ class KubeApi:
         return Response.of(document) if document else _NOT_FOUND
 
     async def _read(self, path: str, request: Request) -> Response:
-        if rbac.ADMIN not in request.organizations:
+        if not await rbac.is_admin(self._objects, request):
             return failure(403, f"User {request.name!r} cannot read at the cluster scope")
         if path.startswith(_LEASES) and not await self.ready():
             return failure(500, "etcdserver: request timed out")

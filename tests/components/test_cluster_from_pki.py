@@ -1,0 +1,158 @@
+"""A cluster with a kubeadm PKI is a new one, and only the secrets of a Talos cluster make its machines suspect."""
+
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from functools import cache
+from unittest.mock import AsyncMock, Mock
+
+import pulumi
+import pytest
+from talos_stacks.components.bring_up import BringUp
+from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
+from talos_stacks.components.rollout import kubeadm_admins
+from talos_stacks.components.update.unfinished_update import StoredUpdate
+
+from talos_stacks import Cluster, ClusterArgs
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.machinery import read_secrets_yaml
+from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.migration.kubeadm.pki import import_pki, pack
+from talos_stacks.migration.secrets_source import secrets_source
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.topology import load
+from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
+from tests.components.mocked import run_program
+from tests.components.options import cluster
+from tests.e2e.support.small import small_cluster
+from tests.migration.kubeadm import fake_pki
+
+pytestmark = pytest.mark.slow
+
+STACK = small_cluster("bare-metal") | {"secrets": {"importFrom": "machineSecrets"}}
+TOPOLOGY = load(STACK)
+pki = cache(fake_pki.pki)
+
+
+@pytest.fixture
+def logged(monkeypatch):
+    lines = {"warn": [], "info": []}
+    for level, collected in lines.items():
+        monkeypatch.setattr(pulumi.log, level, lambda text, *_, to=collected, **__: to.append(text))
+    return lines
+
+
+def preview(stack, **secrets):
+    config = {f"talos-stacks:{key}": value for key, value in secrets.items()}
+    return run_program(lambda: Cluster("mine", ClusterArgs(stack)), secrets=config, preview=True)
+
+
+def about_import(lines):
+    return [line for line in lines if "imported" in line]
+
+
+async def stored(state):
+    """Return what the next update reads, if an update that began with ``state`` has imported its secrets."""
+    await StoredUpdate(state, TOPOLOGY).begin(holder := Mock(), {}, Mock())
+    marks = holder.register_outputs.call_args.args[0]
+    entries = [{"type": tokens.MACHINE_SECRETS, "outputs": marks}, {"type": tokens.SECRETS, "importID": "/proc/1/fd/3"}]
+    return DeployedState.of(StateIndex([entry | {"urn": f"urn:pulumi:a::b::{entry['type']}::c"} for entry in entries]))
+
+
+def is_blank(state):
+    is_trusted = all(map(NodeTrust(TOPOLOGY, state).is_unconfigured, TOPOLOGY.nodes))
+    assert may_find_running_nodes(TOPOLOGY, state) is not is_trusted
+    return is_trusted
+
+
+@pytest.mark.parametrize("is_folder", [True, False])
+def test_preview_announces_an_empty_cluster_without_a_warning_or_a_token(is_folder, tmp_path, logged):
+    fake_pki.write(pki(), tmp_path)
+    preview(STACK | ({"secrets": {"importFrom": str(tmp_path)}} if is_folder else {}), machineSecrets=pack(pki()))
+    assert about_import(logged["warn"]) == [] and "create an empty cluster" in about_import(logged["info"])[0]
+
+
+def test_preview_names_the_confirmation_that_secrets_with_a_talos_ca_need(logged):
+    preview(STACK, machineSecrets=write_secrets_yaml(import_pki(pki(), None).bundle))
+    (warning,) = about_import(logged["warn"])
+    assert f"{RECONFIGURE}={','.join(node.name for node in TOPOLOGY.nodes)};" in warning
+
+
+def test_token_is_generated_for_a_new_cluster_but_not_for_a_migration(tmp_path):
+    secrets = {"machineSecrets": pack(pki())}
+    assert BOOTSTRAP_TOKEN.fullmatch(
+        read_secrets_yaml(secrets_source(TOPOLOGY, tmp_path, secrets).text).bootstrap_token
+    )
+    migration = load(cluster("takeover"))
+    source = secrets_source(migration, tmp_path, secrets)
+    assert "a migration also needs a bootstrap token" in str(*source.missing) and not source.text
+    source = secrets_source(migration, tmp_path, secrets | {"bootstrapToken": fake_pki.TOKEN})
+    assert read_secrets_yaml(source.text).bootstrap_token == fake_pki.TOKEN and not source.missing
+
+
+@pytest.mark.parametrize("is_pki_later", [True, False])
+@pytest.mark.parametrize("is_pki", [True, False])
+async def test_first_source_decides_whether_machines_are_blank_also_after_an_interruption(is_pki, is_pki_later):
+    first = DeployedState().with_import_of(TOPOLOGY, is_pki=is_pki)
+    second = (await stored(first)).with_import_of(TOPOLOGY, is_pki=is_pki_later)
+    third = (await stored(second)).with_import_of(TOPOLOGY, is_pki=is_pki_later)
+    assert [is_blank(state) for state in (first, second, third)] == [is_pki] * 3
+    assert third.is_import_unfinished is not is_pki
+
+
+def test_update_that_was_killed_before_it_marked_its_secrets_resumes():
+    assert is_blank(DeployedState(has_imported_secrets=True).with_import_of(TOPOLOGY, is_pki=True))
+
+
+@pytest.mark.parametrize("state", [DeployedState(is_bootstrapped=True), DeployedState(kubeadm_control_planes={"old"})])
+def test_deployed_cluster_does_not_become_a_new_one(state):
+    assert not state.with_import_of(TOPOLOGY, is_pki=True).is_from_pki
+
+
+def test_migration_is_no_new_cluster():
+    state = DeployedState(is_from_pki=True).with_import_of(load(cluster("takeover")), is_pki=True)
+    assert state.has_imported_secrets and not state.is_from_pki
+
+
+@pytest.mark.parametrize(("is_bootstrapped", "expected"), [(False, {"blank", "reset"}), (True, {"blank"})])
+def test_machine_that_was_never_in_a_cluster_is_not_announced_as_erased(is_bootstrapped, expected):
+    state = DeployedState({"reset": Mock()}, reset_nodes={"blank", "reset"}, is_bootstrapped=is_bootstrapped)
+    assert state.never_joined == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "recovery", "is_bound"),
+    [({}, None, True), ({"is_from_pki": False}, None, False), ({"kubeconfig": ("", "")}, None, False), ({}, 1, False)],
+)
+async def test_only_the_first_update_of_an_empty_cluster_binds_the_group(changes, recovery, is_bound, monkeypatch):
+    monkeypatch.setattr(kubeadm_admins, "bind_kubeadm_admins", bind := AsyncMock())
+    for name in (
+        "components.bring_up.wait_for_first_manifests",
+        "lifecycle.rollout.usable_cluster.wait_until_usable",
+        "lifecycle.manifests.last_check.record_new_cluster",
+    ):
+        monkeypatch.setattr(f"talos_stacks.{name}", AsyncMock(return_value=False))
+    monkeypatch.setattr("talos_stacks.components.bring_up.visible_manifests", Mock())
+    args = Mock(topology=load(small_cluster("bare-metal")), recovery=recovery, plan=Mock(bootstrap_objects={}))
+    bring_up = Mock(_args=args, _migration=None, _deployed=replace(DeployedState(is_from_pki=True), **changes))
+    await BringUp._wait_until_usable(bring_up, Mock(), Mock())
+    assert bind.called is is_bound
+
+
+@pytest.mark.parametrize("status", [409, 403])
+async def test_existing_binding_is_kept_and_any_other_rejection_fails(status, monkeypatch):
+    api = Mock(post=AsyncMock(side_effect=KubernetesError("server", status, "rejected")))
+
+    @asynccontextmanager
+    async def client_pool(_):
+        yield
+
+    monkeypatch.setattr(kubeadm_admins, "retry_with_api", lambda *args: args[4](api))
+    binding = kubeadm_admins.bind_kubeadm_admins(TOPOLOGY, Mock(), Mock(client_pool=client_pool))
+    if status == 409:
+        await binding
+    else:
+        with pytest.raises(KubernetesError):
+            await binding
+    api.post.assert_awaited_once()
