@@ -65,6 +65,11 @@ class StackFile:
         return mapping(self.cluster.get("platform")) if self.cluster else self.foundation
 
     @property
+    def leaves_topology_to_program(self) -> bool:
+        """Whether the stack has neither a cluster nor a foundation. Its lab starts without machines."""
+        return not self.cluster and not self.foundation
+
+    @property
     def platform(self) -> str:
         """The platform kind, or "" if there is none. Foundations are always on Scaleway."""
         if self.foundation and not self.cluster:

@@ -55,6 +55,10 @@ class SimulatorClient:
         """Make a machine's Talos API reachable or not, as its place on the platform's network does."""
         await self._send(control.clear_fault if is_connected else control.inject_fault, uuid, "refuse")
 
+    async def exists(self, uuid: str) -> bool:
+        """Return whether the lab has a machine, with or without power."""
+        return any(item["uuid"] == uuid for item in await self._send(control.list_machines))
+
     async def is_on(self, uuid: str) -> bool:
         """Return whether a machine has power. Talos may have shut it down."""
         return any(item["uuid"] == uuid and item["stage"] != "off" for item in await self._send(control.list_machines))

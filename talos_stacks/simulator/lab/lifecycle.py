@@ -228,7 +228,7 @@ def check_platform(stack: StackFile) -> None:
             f"LAB_PLUGINS=real: cannot find {join_names(missing)} on PATH or in {plugins.user_plugin_folder()}; "
             "install it, or unset LAB_PLUGINS to use the fake provider"
         )
-    if stack.platform not in PLATFORMS:
+    if stack.platform not in PLATFORMS and not stack.leaves_topology_to_program:
         platform = f"the platform {stack.platform}" if stack.platform else "this stack's platform"
         raise LabError(
             f"{stack.path.name}: the lab cannot simulate {platform}; it supports {join_names(PLATFORMS)}. "

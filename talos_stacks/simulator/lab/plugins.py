@@ -14,7 +14,7 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.topology.platforms import PROVIDERS
 
-PLATFORM_PROVIDERS = frozenset(provider.package for provider in PROVIDERS.values())
+PLATFORM_PROVIDERS = frozenset({"lab", *(provider.package for provider in PROVIDERS.values())})
 """Always fake, even with LAB_PLUGINS=real, because the real ones would contact real infrastructure."""
 FAKE_PROVIDERS = ("talos", *sorted(PLATFORM_PROVIDERS))
 """The packages in ``fake_providers``."""

@@ -35,7 +35,7 @@ class LayoutReader:
         systems = self._layout.systems.union(
             name for name in available_presets(self._run.settings()) if name in presets
         )
-        has_workers = len(stack.control_planes) < len(stack.nodes)
+        has_workers = stack.leaves_topology_to_program or len(stack.control_planes) < len(stack.nodes)
         return StorageLayout(
             systems if self._chosen is None else self._chosen,
             {str(node.get("name")): str(node.get("zone") or "") for node in stack.nodes},

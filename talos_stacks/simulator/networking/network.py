@@ -17,6 +17,8 @@ def should_isolate(stack: StackFile, log: Callable[[str], None]) -> bool:
         return True
     if stack.kubeadm:
         raise LabError(f"{stack.path.name} has a kubeadm cluster, which needs an isolated network, but {reason}")
+    if stack.leaves_topology_to_program:  # The program may have any addresses, also those of real machines.
+        raise LabError(f"{stack.path.name} has no cluster, so its lab needs an isolated network, but {reason}")
     non_loopback = namespace.needs_namespace(stack.addresses)
     if non_loopback:
         raise LabError(

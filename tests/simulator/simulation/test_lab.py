@@ -163,6 +163,13 @@ def test_start_counts_machines_only_on_bare_metal(lab: Lab) -> None:
     assert "is running in an isolated network namespace\n" in lab("start", "other").stdout
 
 
+@needs_namespaces
+def test_stack_without_a_cluster_gets_an_empty_lab_only_in_an_isolated_network(lab: Lab) -> None:
+    (lab.project / "Pulumi.trial.yaml").write_text("config: {}\n")
+    assert "has no cluster, so its lab needs an isolated" in lab("start", "trial", LAB_NETWORK="loopback").stderr
+    assert "is running in an isolated network namespace\n" in lab("start", "trial").stdout
+
+
 def test_unsupported_platform_is_rejected(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(STACK.replace("bare-metal", "vsphere"))
     result = lab("up", "trial")

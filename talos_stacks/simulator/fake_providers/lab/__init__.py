@@ -1,0 +1,1 @@
+"""The ``lab`` provider, which stands for any provider with which a program creates its own machines."""

@@ -1,0 +1,123 @@
+"""Machines that get their addresses when they are created, and that lose their power without a warning."""
+
+import asyncio
+import uuid
+from ipaddress import ip_network
+from types import MappingProxyType
+from typing import Any
+
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.simulator.fake_providers import images
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
+from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError, Resource, by_token
+from talos_stacks.simulator.fake_providers.schema import MapOf, Property, ResourceSchema, Scalar
+from talos_stacks.simulator.fake_providers.store import Store
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
+
+_STRING = Scalar("string")
+_FIRST_LEASE = 100
+"""The position in the network of the first address to lease. Lower ones are for VIPs and fixed addresses."""
+
+
+def _schema(kind: str, *properties: Property) -> ResourceSchema:
+    by_name = {item.name: item for item in properties}
+    return ResourceSchema(f"lab:index:{kind}", by_name, by_name)
+
+
+class Disk(Resource):
+    """A resource without an effect, whose replacement replaces the machine that has its ID."""
+
+    schema = _schema("Disk", Property("image", _STRING, required=True))
+    replaced_by = frozenset({"image"})
+
+    async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
+        """Return the inputs."""
+        return inputs
+
+    async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
+        """Assign a new ID."""
+        return str(uuid.uuid4()), planned
+
+
+class Machine(Resource):
+    """A simulated machine in maintenance mode.
+
+    Its ID is its name in the lab and in the journal: ``cp-1.1``, and ``cp-1.2`` for the next one named ``cp-1``.
+    """
+
+    schema = _schema(
+        "Machine",
+        Property("name", _STRING, required=True),
+        Property("network", _STRING, required=True),
+        Property("image", _STRING, required=True),
+        Property("address", _STRING),
+        Property("disk", _STRING),
+        Property("size", _STRING),
+        Property("labels", MapOf(_STRING)),
+    )
+    replaced_by = frozenset({"name", "network", "image", "address", "disk"})
+
+    def __init__(self, machines: SimulatorClient, store: Store) -> None:
+        """``store`` has each machine that has ever been created."""
+        self._machines = machines
+        self._store = store
+
+    async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
+        """Return the inputs, with the address that the machine has or will get."""
+        return {"address": state["address"] if state else UNKNOWN, **inputs}
+
+    async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
+        """Start a machine. The simulator rejects an address that another machine has."""
+        booted = await asyncio.to_thread(_booted_talos, planned["image"])
+        with self._store.transaction() as state:
+            created = state["machines"]
+            address = inputs.get("address") or _new_address(planned["network"], set(created.values()))
+            generation = 1 + sum(other.rpartition(".")[0] == planned["name"] for other in created)
+            name = f"{planned['name']}.{generation}"
+            created[name] = address
+        await self._machines.create({"uuid": _uuid_of(name), "name": name, "address": address, **booted})
+        return name, {**planned, "address": address}
+
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the state, or None if the machine is gone."""
+        return state if await self._machines.exists(_uuid_of(resource_id)) else None
+
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Cycle the power for a new size. Labels have no effect."""
+        if planned.get("size") != state.get("size"):
+            await self._machines.power(_uuid_of(resource_id), "cycle")
+        return planned
+
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Cut the power and remove the machine."""
+        await self._machines.delete(_uuid_of(resource_id))
+
+
+def _uuid_of(name: str) -> str:
+    return str(uuid.uuid5(uuid.NAMESPACE_DNS, name))
+
+
+def _new_address(network: str, used: set[str]) -> str:
+    for position, address in enumerate(ip_network(network).hosts(), start=1):
+        if position >= _FIRST_LEASE and str(address) not in used:
+            return str(address)
+    raise ProviderError(f"network {network} has no unused address from its {_FIRST_LEASE}th on; use a larger one")
+
+
+def _booted_talos(image: str) -> dict[str, Any]:
+    """Return what an Image Factory URL boots. Any other text stands for the ISO of the default Talos version."""
+    facts = images.read_metadata(image)
+    if "version" not in facts:
+        return {"platform": "metal", "talos_version": str(DEFAULT_TALOS)}
+    return {"platform": facts["platform"], "talos_version": facts["version"], "schematic": facts["schematic"]}
+
+
+class Lab(Provider):
+    """The provider. It has no configuration."""
+
+    name = "lab"
+    version = "1.0.0"
+    configuration = MappingProxyType({})
+
+    def __init__(self) -> None:
+        self.resources = by_token(Machine(SimulatorClient(), Store(self.name, ("machines",))), Disk())
