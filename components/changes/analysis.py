@@ -160,6 +160,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(two_members.check_moves),
     ChangeRule(untested_versions.check_backup),
     ChangeRule(pinned_images.check_secure_boot_kept),
+    ChangeRule(pinned_images.check_talos_platform_kept),
     ChangeRule(secure_boot.check_first_use, before_bootstrap=True),
     ChangeRule(etcd_upgrade.check_version_steps),
     ChangeRule(etcd_upgrade.check_applied_arguments),

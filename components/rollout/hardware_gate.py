@@ -102,14 +102,14 @@ class HardwareGate(RolloutPart):
         return "\n".join(filter(None, await asyncio.gather(*checks)))
 
     def _bare_metal(self) -> Iterable[Node]:
-        return (node for node in self._topology.nodes if node.selected_disk)
+        return (node for node in self._topology.nodes if not node.is_vm)
 
     async def _check(self, node: Node, *, is_new: bool, wait: bool) -> str:
         """Return a node's errors with its hardware, or an empty string. Without ``wait``, skip a silent machine."""
         from talos_stacks.lifecycle.inspection.fit import changes_hardware_use, seals_tpm_key
 
         config = await self._registry.config_of(node.name)
-        if is_new and not (node.selected_disk or seals_tpm_key(self._topology, node, config)):
+        if is_new and node.is_vm and not seals_tpm_key(self._topology, node, config):
             return ""
         applied = "" if is_new or node.name not in self._state.nodes else self._state.nodes[node.name].text
         if not config or not (is_new or (applied and changes_hardware_use(applied, config))):

@@ -34,7 +34,7 @@ from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.generate import generate_sections
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms import validation_mode
 
 _RSA_KEY_LENGTH = 3243
 """Length of the longest private key in a config: a 4096-bit RSA key in PEM format."""
@@ -71,7 +71,7 @@ class FinalConfig:
     @cached_property
     def validated(self) -> tuple[tuple[ConfigProblem, ...], tuple[ConfigProblem, ...]]:
         """The result of Talos's validation for the node's platform: errors, and warnings if there are no errors."""
-        mode = PLATFORMS[self.topology.platform.kind].mode
+        mode = validation_mode(self.topology)
         try:
             return (), validate(self.configuration, mode, at_runtime=True)
         except ConfigError as error:

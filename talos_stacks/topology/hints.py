@@ -127,6 +127,4 @@ def missing_key_hint(loc: Path, siblings: object, hint: str) -> str:
         if support:
             versions = support.kubernetes_range
             return f"set a version that Talos {talos} supports: {versions}"
-    if loc[-1:] == ("installDisk",) and isinstance(siblings, dict) and siblings.get("disks"):
-        return "set it to the name of the disk in disks that Talos may erase and install itself on"
     return hint

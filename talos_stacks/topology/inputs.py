@@ -95,8 +95,8 @@ class BareMetalNodeArgs(_NodeArgs):
     disks: Mapping[str, DiskArgs] | None = None
     """The node's disks, under names of your choice, for use in `installDisk`, volumes and templates."""
     install_disk: str | DiskArgs | None = field(default=None, metadata={"key": "installDisk"})
-    """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk
-    selector."""
+    """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk selector.
+    Required unless the machine boots the disk image of a `platform.talosPlatform`."""
     bmc: BmcArgs | None = None
     """The server's Redfish BMC. With it, `up` boots a new node from the ISO itself."""
 
@@ -107,6 +107,31 @@ class BareMetalSettingsArgs:
 
     kind: Literal["bare-metal"] = "bare-metal"
     """Use existing machines that are booted into Talos maintenance mode."""
+    talos_platform: (
+        Literal[
+            "metal",
+            "akamai",
+            "alibabacloud",
+            "aws",
+            "azure",
+            "cloudstack",
+            "digital-ocean",
+            "exoscale",
+            "gcp",
+            "hcloud",
+            "nocloud",
+            "opennebula",
+            "openstack",
+            "oracle",
+            "scaleway",
+            "upcloud",
+            "vmware",
+            "vultr",
+        ]
+        | None
+    ) = field(default=None, metadata={"key": "talosPlatform"})
+    """Talos's name for the platform of the machines, which selects the boot image and the installer. With any other
+    than metal, the boot image is the system disk, and the platform or DHCP configures the primary link."""
     link: LinkArgs | None = None
     """The primary link of all nodes, if it is a bond or a VLAN. A node can override it."""
     volumes: Mapping[str, VolumeArgs] | None = None
@@ -249,7 +274,8 @@ class ClusterNetworkArgs:
     containerd appends /v2 to a URL without a path."""
     nodes: str | Sequence[str]
     """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses
-    from these networks."""
+    from these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may
+    take from any network, and turns on `exactAddresses`."""
     vip: str | Sequence[str] | None = None
     """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
     dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over
@@ -532,7 +558,7 @@ class ImageArgs:
     `overlay` and `customization`."""
     installer_name: str | None = field(default=None, metadata={"key": "installerName"})
     """The installer's name in the Image Factory, without `-secureboot`. Defaults to the platform's, such as
-    metal-installer. Use it for VMs of another platform that the stack treats as bare metal."""
+    metal-installer."""
     installer: str | None = None
     """An installer that does not come from the Image Factory, without its tag. The Talos version is the tag, and
     only a new version upgrades a node."""

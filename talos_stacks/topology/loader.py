@@ -16,6 +16,7 @@ from talos_stacks.topology.node_ranges import NodeList, expand_nodes
 from talos_stacks.topology.parsing import parse, run_rules
 from talos_stacks.topology.pasted_text import warn_of_pasted_text
 from talos_stacks.topology.platforms import PLATFORMS, bare_metal
+from talos_stacks.topology.platforms.bare_metal.automatic_networks import with_automatic_networks
 from talos_stacks.topology.platforms.bare_metal.rules import check_vip_interface, check_volume_disks
 from talos_stacks.topology.rules import RULES
 from talos_stacks.topology.topology import Topology
@@ -52,7 +53,8 @@ def find_invalid_values(cluster: dict[str, Any]) -> list[Finding]:
 def _load(raw: object, *, is_complete: bool) -> Topology:
     raw, deprecated = rename_deprecated_keys(raw)
     kind, expanded = _kind(raw), expand_nodes(raw)
-    draft = Draft(expanded.cluster if is_complete else _with_install_disks(expanded.cluster))
+    cluster = with_automatic_networks(expanded.cluster)
+    draft = Draft(cluster if is_complete else _with_install_disks(cluster))
     errors, topology = parse(draft, topology_model(kind))
     if isinstance(raw, dict) and isinstance(raw.get("platform"), dict) and kind is None:
         errors.append(_unknown_kind(raw["platform"]))

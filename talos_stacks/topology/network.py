@@ -46,7 +46,8 @@ class ClusterNetwork(Site):
 
     nodes: Annotated[tuple[AnyNetwork, ...], OneOrMany()] = Field(min_length=1, examples=["192.168.1.0/24"])
     """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses from
-    these networks."""
+    these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may take
+    from any network, and turns on `exactAddresses`."""
     vip_given: Annotated[Addresses | None, ADDRESS] = Field(default=None, alias="vip")
     """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
     dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over separately.

@@ -148,7 +148,7 @@ class Image(Model):
     and `customization`."""
     installer_name: InstallerName | None = None
     """The installer's name in the Image Factory, without `-secureboot`. Defaults to the platform's, such as
-    metal-installer. Use it for VMs of another platform that the stack treats as bare metal."""
+    metal-installer."""
     installer: Repository | None = None
     """An installer that does not come from the Image Factory, without its tag. The Talos version is the tag, and only a
     new version upgrades a node."""

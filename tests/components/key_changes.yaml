@@ -392,6 +392,7 @@ elsewhere:
   images.*.customization.meta.*.value: as above
   images.*.customization.secureboot.enrollKeys: as above
   images.*.customization.secureboot.includeWellKnownCertificates: as above
+  platform.talosPlatform: excludes links and gateways; see changes/test_pinned_images.py
   images.*.installer: excludes the other keys of an image; see changes/test_pinned_images.py
   nodes.*.disks.*.ambiguous: is rejected; see tests/topology/invalid
   nodes.*.disks.*.size: as above

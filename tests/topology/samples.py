@@ -1,7 +1,7 @@
 """Sample foundations and platforms."""
 
 import copy
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, Literal
 
 import yaml
@@ -9,6 +9,7 @@ import yaml
 from talos_stacks.topology import Node, Platform
 from talos_stacks.topology.types import Text
 from tests.topology.stacks import ROOT
+from tests.versions import DEFAULT
 
 ID = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
@@ -47,3 +48,17 @@ class CloudNode(Node):
 
     flavor: Text
     """The node's size."""
+
+
+def cloud_cluster(talos_platform: str = "hcloud", versions: Mapping[str, str] = DEFAULT) -> Any:
+    """Return a cluster of machines with scattered public addresses, which another program has created."""
+    return {
+        "name": "cloud",
+        "versions": dict(versions),
+        "platform": {"kind": "bare-metal", "talosPlatform": talos_platform},
+        "network": {"nodes": "auto"},
+        "nodes": [
+            {"name": "cp-1", "role": "controlplane", "address": "203.0.113.17"},
+            {"name": "worker-1", "role": "worker", "address": "198.51.100.204"},
+        ],
+    }

@@ -63,7 +63,7 @@ CHECKED_ELSEWHERE = (
     Effect(
         "Talos image",
         "versions.talos architecture imageFactory nodes.image images.{architecture,customization.*,installer}"
-        " images.{installerName,keepExtensionOrder,overlay.*,schematicId,tag,talos}",
+        " images.{installerName,keepExtensionOrder,overlay.*,schematicId,tag,talos} platform.talosPlatform",
         "The version, and the schematic ID in `ExtensionStatus`",
     ),
     Effect(

@@ -73,7 +73,7 @@ async def check_fit(
         rejoins: Whether the node was reset or is being replaced.
     """
     sealing = await _sealing_faults(client, topology, node, config, applied=applied, rejoins=rejoins)
-    if not applied and not node.selected_disk:  # A new VM has the disks and links that the stack gave it.
+    if not applied and node.is_vm:  # A new VM has the disks and links that the stack gave it.
         return Fit(without_waived(topology, node, sealing), await read_hardware(client))
     rejection = await _dry_run(client, config) if dry_run else ""
     hardware = await read_hardware(client)
@@ -93,6 +93,12 @@ async def check_fit(
 
     known = list(faults_of(applied)) if applied else []
     faults = [fault for fault in faults_of(config) if fault not in known]
+    if not applied and not node.selected_disk:
+        # The config names a default disk, which Talos ignores if it is installed, and erases if it is not.
+        faults = [fault for fault in faults if fault.subject != INSTALL_DISK]
+        if not hardware.system_disk:
+            problem = "is missing, but the machine has booted an ISO or from the network, and has no system disk"
+            faults.append(Fault(INSTALL_DISK, problem, "select the disk to erase, or boot the platform's disk image"))
     is_explained = "no disks matched" in rejection and any(fault.subject == INSTALL_DISK for fault in faults)
     if rejection and not is_explained:
         hint = "correct the patch, or boot the machine with the Talos version of the stack"

@@ -50,12 +50,13 @@ def _finding(final: FinalConfig, loss: _Loss, consequence: str) -> Finding:
     dhcp = "dhcp: true" if loss.title == MAIN else "a DHCPv4Config"
     hint = f"give the node's link its address or {dhcp}"
     if not (final.node.custom_links or final.facts.link):
-        hint = "set the node's interface or network.interface in the stack file, which makes the address static"
+        effect = "keeps DHCP on for that link" if final.facts.leases else "makes the address static"
+        hint = f"set the node's interface or network.interface in the stack file, which {effect}"
     return final.finding(f"{loss.cause}, {consequence}", hint, title=loss.title, path=loss.path)
 
 
 def _has_platform_network(final: FinalConfig) -> bool:
-    is_metal = final.topology.platform.image_platform == "metal"
+    is_metal = final.topology.platform.talos_platform == "metal"
     return not is_metal or bool(_PLATFORM_INSTALLER.search(final.facts.installer))
 
 

@@ -17,7 +17,7 @@ from talos_stacks.findings import Finding, parse_path
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.placeholder import substitute_secrets
 from talos_stacks.machinery.problems import ConfigProblem
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms import validation_mode
 
 ID = "talosctl-refuses"
 _TIMEOUT = 30
@@ -39,7 +39,7 @@ def check_with_talosctl(finals: Iterable[FinalConfig]) -> Iterator[Finding]:
         return
     cache: dict[tuple[str, str], tuple[str, ...]] = {}
     for final in finals:
-        mode = PLATFORMS[final.topology.platform.kind].mode
+        mode = validation_mode(final.topology)
         text = _name_pattern(final.node.name).sub("node", final.text)
         for address in final.node.addresses:
             text = text.replace(str(address), f"address-{address.version}")

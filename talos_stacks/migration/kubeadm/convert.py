@@ -24,7 +24,8 @@ from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_fi
 from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Node
 from talos_stacks.topology.model import Model
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms import PLATFORMS, bare_metal
+from talos_stacks.topology.platforms.bare_metal.node import EXAMPLE_DISK
 
 _KEY_ORDER = (
     *(
@@ -141,6 +142,8 @@ def _platform_blanks(kind: str | None) -> tuple[dict[str, Any], dict[str, Any]]:
         return {"kind": Blank(f"one of {', '.join(PLATFORMS)}")}, {}
     platform, common = PLATFORMS[kind], _required_blanks(Node)
     node_blanks = {key: blank for key, blank in _required_blanks(platform.node).items() if key not in common}
+    if platform is bare_metal.PLATFORM:  # A rule requires this key, because only the metal image needs it.
+        node_blanks["installDisk"] = Blank(_example([EXAMPLE_DISK]))
     return {**_required_blanks(platform.settings), "kind": kind}, node_blanks
 
 

@@ -3,6 +3,7 @@
 from talos_stacks.topology.platforms import bare_metal, openstack, proxmox, scaleway
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 from talos_stacks.topology.platforms.base import PlatformKind
+from talos_stacks.topology.talos_platforms import METAL
 from talos_stacks.topology.topology import Topology
 
 PLATFORMS: dict[str, PlatformKind] = {
@@ -16,6 +17,14 @@ PLATFORMS: dict[str, PlatformKind] = {
 }
 PROVIDERS = {kind: platform.provider for kind, platform in PLATFORMS.items() if platform.provider}
 """The Pulumi provider of each platform that creates machines."""
+
+
+def validation_mode(topology: Topology) -> str:
+    """Return the mode in which Talos validates the nodes' configs."""
+    settings = topology.platform
+    if settings.kind == bare_metal.PLATFORM.kind and settings.talos_platform != METAL:
+        return "cloud"
+    return PLATFORMS[settings.kind].mode
 
 
 def platform_secrets(topology: Topology) -> tuple[str, ...]:

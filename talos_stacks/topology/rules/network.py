@@ -59,9 +59,11 @@ def check_network_overlap(topology: Topology) -> Iterator[Finding]:
         *(_with_paths("serviceSubnets", network.service_subnets)),
     ]
     for (first, one), (second, other) in combinations(named, 2):
+        if not overlap(one, other):
+            continue
         is_same_key = first[1] == second[1] != "nodes"
         is_reported_elsewhere = is_same_key or unroutable_range(one) or unroutable_range(other)
-        if overlap(one, other) and not is_reported_elsewhere:
+        if not is_reported_elsewhere:
             hint = "use separate ranges for nodes, pods and services"
             message = f"overlaps {other}{_default_note(second[1], other)} in {'.'.join(map(str, second[:2]))}"
             yield Finding.at(first, one, message, hint)

@@ -71,7 +71,7 @@ _PLATFORM = _keys(
     reuse="host datastore",
     review="kind endpoint authUrl insecure region applicationCredential user project zone foundation imageDatastore"
     " pool network externalNetwork securityGroups loadBalancerPool vipPort floatingAddress vpc privateNetwork gateway"
-    " talosApi kubernetesApi imageBucket bootImage",
+    " talosApi kubernetesApi imageBucket bootImage talosPlatform",
     link=_LINK,
     volumes={ANY_NAME: _keys("disk minSize filesystem roles")},
     serverGroups=_PLACEMENT,

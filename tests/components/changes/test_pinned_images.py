@@ -80,3 +80,21 @@ def test_own_installer_is_installed_only_with_a_new_version() -> None:
     assert notes(change) == []
     upgrade = change_of(combined(own, versions(talos=NEXT_TALOS_PATCH)))
     assert warnings(upgrade) == [] and notes(upgrade)[0].startswith(f"plan: Talos {TALOS} to {NEXT_TALOS_PATCH} on ")
+
+
+def on(talos_platform: str) -> Edit:
+    return lambda cluster: cluster["platform"].update(talosPlatform=talos_platform)
+
+
+@pytest.mark.parametrize(("old", "new"), [("metal", "hcloud"), ("hcloud", "metal"), ("aws", "digital-ocean")])
+def test_talos_platform_of_deployed_nodes_cannot_change(old: str, new: str) -> None:
+    deployed = lab_plan(on(old))
+    assert errors(change_of(on(old), deployed=deployed)) == []
+    (error,) = errors(change_of(on(new), deployed=deployed))
+    assert error.startswith(f"platform.talosPlatform: {new} differs from {old}, the platform of the installer on ")
+
+
+def test_wrong_talos_platform_is_repaired_as_the_hint_says() -> None:
+    repair = combined(on("hcloud"), image(installerName="hcloud-installer"))
+    assert errors(change_of(repair)) == []
+    assert errors(change_of(combined(on("hcloud"), image()), deployed=lab_plan(repair))) == []

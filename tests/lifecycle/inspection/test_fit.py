@@ -17,6 +17,7 @@ from tests.documents import document
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.inspection.support import GIB, config, hardware, interfaces, ports, problems
 from tests.simulator.machine.devices import ENCRYPTION, volume
+from tests.topology.samples import cloud_cluster
 
 MAIN = "version: v1alpha1\nmachine: {type: worker, install: {disk: /dev/vda}}"
 ADDRESS = {"addresses": ["10.0.0.2/24"]}
@@ -35,9 +36,9 @@ def partitions(formats, size=0):
 
 @pytest.fixture
 def errors(monkeypatch):
-    async def check(contents, *documents, system_disk="", waivers=(), main=MAIN, **options):
+    async def check(contents, *documents, system_disk="", waivers=(), main=MAIN, cluster=None, **options):
         monkeypatch.setattr(fit, "read_hardware", AsyncMock(return_value=hardware(system_disk, contents)))
-        topology = load(small_cluster("bare-metal") | {"waivers": [*waivers]})
+        topology = load((cluster or small_cluster("bare-metal")) | {"waivers": [*waivers]})
         text = "\n---\n".join((main, *documents))
         result = await fit.check_fit(AsyncMock(), topology, topology.nodes[1], text, **options)
         return "\n".join(problems(result.errors))
@@ -55,6 +56,12 @@ def errors(monkeypatch):
 )
 async def test_data_on_the_install_disk_blocks(errors, contents):
     assert "which the installation would erase" in await errors(contents)
+
+
+async def test_node_without_install_disk_must_run_from_a_disk(errors):
+    options = {"cluster": cloud_cluster(), "main": MAIN.replace("vda", "sdz")}
+    assert await errors([], system_disk="/dev/vda", **options) == ""
+    assert "has booted an ISO" in await errors([], **options)
 
 
 @pytest.mark.parametrize("node", [None, "small-controlplane", "small-worker"])

@@ -6,6 +6,7 @@ from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSetting
 from talos_stacks.topology.platforms.base import PlatformKind
 from talos_stacks.topology.rules.rule import Rule
 
+_TALOS_PLATFORM = ("platform", "talosPlatform")
 _BOOT_KEYS = ("bmc", "interface", "link")
 _VOLUME_KEYS = (("platform", "volumes"), ("platform", "volumes", "*", "roles"), ("nodes", "*", "disks"))
 PLATFORM = PlatformKind(
@@ -14,6 +15,9 @@ PLATFORM = PlatformKind(
     node=BareMetalNode,
     mode="metal",
     rules=(
+        Rule(rules.check_install_disks, reads=(_TALOS_PLATFORM,)),
+        Rule(rules.check_metal_keys),
+        Rule(rules.check_firewall_networks, reads=(("network", "nodes"),)),
         Rule(rules.check_vip_interface, reads=(("network", "interface"), ("network", "vip"), ("platform", "link"))),
         Rule(rules.check_interface_with_link, reads=(("platform", "link"), ("nodes", "*", "link"))),
         Rule(rules.check_duplicate_disks),

@@ -10,6 +10,8 @@ from talos_stacks.topology.node import Node
 from talos_stacks.topology.platforms.bare_metal.bmc import Bmc
 from talos_stacks.topology.types import Name
 
+EXAMPLE_DISK = {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}
+
 
 class BareMetalNode(Node):
     """A bare-metal node."""
@@ -18,8 +20,9 @@ class BareMetalNode(Node):
     """The node's primary link. Defaults to `platform.link`."""
     disks: dict[Name, Disk] = Field(default_factory=dict)
     """The node's disks, under names of your choice, for use in `installDisk`, volumes and templates."""
-    install_disk: DiskValue = Field(examples=[{"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}])
-    """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk selector."""
+    install_disk: DiskValue | None = Field(default=None, examples=[EXAMPLE_DISK])
+    """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk selector.
+    Required unless the machine boots the disk image of a `platform.talosPlatform`."""
     bmc: Bmc | None = None
     """The server's Redfish BMC. With it, `up` boots a new node from the ISO itself."""
 
@@ -29,15 +32,17 @@ class BareMetalNode(Node):
         return True
 
     @property
-    def selected_disk(self) -> Disk:
-        """The install disk, which the stack file always selects."""
+    def selected_disk(self) -> Disk | None:
+        """The install disk, or None if the boot image is the system disk."""
         return self.install_disk
 
     @property
     def declared_disks(self) -> dict[tuple[str, ...], Disk]:
         """The named disks, and the install disk if it is none of them."""
         named: dict[tuple[str, ...], Disk] = {("disks", name): disk for name, disk in self.disks.items()}
-        return named if self.install_disk in named.values() else {("installDisk",): self.install_disk, **named}
+        if self.install_disk is None or self.install_disk in named.values():
+            return named
+        return {("installDisk",): self.install_disk, **named}
 
     @property
     def other_disks(self) -> tuple[Disk, ...]:

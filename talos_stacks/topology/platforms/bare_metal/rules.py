@@ -1,15 +1,53 @@
 """Validation rules for bare metal."""
 
+import json
 from collections.abc import Iterator, Mapping
 
-from talos_stacks.findings import NOTHING, Finding, did_you_mean, join_names
+from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.topology.disk import Disk, is_same_disk
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode, bmc_of
+from talos_stacks.topology.platforms.bare_metal.node import EXAMPLE_DISK, BareMetalNode, bmc_of
 from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
+from talos_stacks.topology.talos_platforms import METAL, USUAL_FORMATS
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.volume import Volume
+
+
+def check_install_disks(topology: Topology) -> Iterator[Finding]:
+    """Require an install disk on the platforms whose machines boot an ISO."""
+    if USUAL_FORMATS[topology.platform.talos_platform] != "iso":
+        return
+    for index, node in enumerate(topology.nodes):
+        if node.selected_disk is None:
+            hint = f"add it (example: {json.dumps(EXAMPLE_DISK)})"
+            if _disks(node):
+                hint = "set it to the name of the disk in disks that Talos may erase and install itself on"
+            yield Finding.at(("nodes", index, "installDisk"), NOTHING, "is missing", hint)
+
+
+def check_metal_keys(topology: Topology) -> Iterator[Finding]:
+    """Reject the keys that configure the primary link or boot a server, where the platform does both."""
+    platform = topology.platform
+    if not isinstance(platform, BareMetalSettings) or platform.talos_platform == METAL:
+        return
+    values: dict[Path, object] = {("platform", "link"): platform.link}
+    values |= {(*path, "gateway"): site.gateways for path, site in topology.sites}
+    for index, node in enumerate(topology.nodes):
+        if isinstance(node, BareMetalNode):
+            values |= {("nodes", index, "link"): node.link, ("nodes", index, "bmc"): node.bmc}
+    for path in filter(values.get, values):
+        message = f"cannot be used on {platform.talos_platform}, which boots the machines and configures their network"
+        yield Finding.at(path, NOTHING, message, "remove it, or remove platform.talosPlatform and use the metal image")
+
+
+def check_firewall_networks(topology: Topology) -> Iterator[Finding]:
+    """Reject a firewall that admits each node by its address, because the others would shut out a new machine."""
+    is_scattered = all(network.num_addresses == 1 for network in topology.network.nodes)
+    if topology.firewall and topology.platform.leases and is_scattered:
+        message = "would block a new or replaced machine, because network.nodes has only the nodes' own addresses"
+        hint = "use the platform's firewall instead, or put the nodes in a private network and set network.nodes to it"
+        yield Finding.at(("firewall",), NOTHING, message, hint)
 
 
 def check_vip_interface(topology: Topology) -> Iterator[Finding]:
@@ -64,6 +102,8 @@ def check_ambiguous_disks(topology: Topology) -> Iterator[Finding]:
             for name in (name for name, disk in node.disks.items() if disk.ambiguous):
                 hint = "identify the disk, or move the selector to installDisk"
                 yield Finding.at(("nodes", index, "disks", name, "ambiguous"), True, "is only for installDisk", hint)
+            if node.install_disk is None:
+                continue
             key, other = ("size", "match") if in_document else ("match", "the other keys")
             # An imported node can have the document that takes an expression, whatever the contract.
             has_document = node.install_disk.match and topology.is_taken_over
@@ -99,7 +139,7 @@ def check_volume_disks(topology: Topology) -> Iterator[Finding]:
                 )
                 also = (("nodes", index, "disks", volume.disk),)
                 yield Finding.at(("nodes", index, "disks"), NOTHING, message, hint, also)
-            elif disk and is_same_disk(disk, node.install_disk):
+            elif disk and node.install_disk and is_same_disk(disk, node.install_disk):
                 message = f"is both the install disk of {node.name} and the disk of volume {name}"
                 yield Finding.at(("nodes", index, "disks", volume.disk), disk.identity, message, "use another disk")
 

@@ -8,6 +8,7 @@ from pydantic import Field
 from talos_stacks.topology.link import Link
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
+from talos_stacks.topology.talos_platforms import METAL, TalosPlatform
 from talos_stacks.topology.volume import LocalVolume, Volume, VolumeName
 
 
@@ -16,10 +17,28 @@ class BareMetalSettings(Platform):
 
     kind: Literal["bare-metal"]
     """Use existing machines that are booted into Talos maintenance mode."""
+    talos_platform_given: TalosPlatform = Field(default=METAL, alias="talosPlatform")
+    """Talos's name for the platform of the machines, which selects the boot image and the installer. With any other
+    than metal, the boot image is the system disk, and the platform or DHCP configures the primary link."""
     link: Link | None = None
     """The primary link of all nodes, if it is a bond or a VLAN. A node can override it."""
     volumes: dict[VolumeName, Volume] = Field(default_factory=dict)
     """Local volumes by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
+
+    @property
+    def talos_platform(self) -> str:
+        """The value of ``talosPlatform``."""
+        return self.talos_platform_given
+
+    @property
+    def leases(self) -> bool:
+        """Whether the platform gives the nodes their addresses, so that no config may make them static."""
+        return self.talos_platform != METAL
+
+    @property
+    def gives_ipv6(self) -> bool:
+        """Always true: a platform's metadata can configure IPv6 next to DHCP."""
+        return True
 
     def link_of(self, node: Node) -> Link | None:
         """Return the node's own link, or else the platform's."""
