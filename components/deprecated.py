@@ -1,14 +1,12 @@
 """The names and constructors that earlier releases had. ``talos_stacks.deprecated`` forwards to them."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
 from typing import Any, cast
 
 import pulumi
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError, address_map
 from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.machineconfig import Patch, Schematic
@@ -17,21 +15,16 @@ from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 from talos_stacks.utilities.ports import TALOS_API_PORT
 
-from .bring_up import BringUp, BringUpArgs
-from .cluster import Cluster, _node_table
 from .images import BootImages, BootImagesArgs
-from .inputs.plan import Plan
 from .inputs.project_folder import PROJECT
 from .machine_config import MachineConfig, MachineConfigArgs
 from .machine_secrets import MachineSecrets, MachineSecretsArgs
-from .nodes.base import FoundationNetwork
 from .relay.recovery import Recovery
 from .relay.server import Relay
 from .relay.trust import NodeTrust
 from .rollout.amendment import Amendment
 from .rollout.upgrade_config import with_extensions
 from .state.address_mapping import AddressMapping
-from .state.previous import StateReader
 
 PATCHES = PROJECT / "patches"
 _NEEDS_REBOOT = "can't be applied in immediate mode"
@@ -53,29 +46,6 @@ class BootstrapRelay:
         """Start the relay and return its address, which is unknown in a preview."""
         endpoint: Any = pulumi.UNKNOWN if pulumi.runtime.is_dry_run() else self._relay.address()
         return pulumi.Output.from_input(endpoint)
-
-
-class BringUpParent(BringUp):
-    """A ``BringUp`` whose children ``register_bring_up`` creates."""
-
-    def __init__(
-        self, name: str, state: StateReader | DeployedState, opts: pulumi.ResourceOptions | None = None
-    ) -> None:
-        super().__init__(name, state, opts)
-
-
-@dataclass(frozen=True)
-class AdminConfigs:
-    """The secret client configs of the cluster's administrator."""
-
-    kubeconfig: pulumi.Output[str]
-    talosconfig: pulumi.Output[str]
-
-
-def register_bring_up(parent: BringUp, deployed: DeployedState, args: BringUpArgs) -> AdminConfigs:
-    """Register the children of ``BringUp``."""
-    parent.run(replace(args, deployed=deployed))
-    return AdminConfigs(parent.kubeconfig, parent.talosconfig)
 
 
 class EndpointMigration(AddressMapping):
@@ -130,18 +100,6 @@ async def check_configuration(
 
     async with wait_options.client_pool(credentials) as client_pool:
         await poll_until(node, dry_run, wait_options)
-
-
-def init_cluster(self: Cluster, plan: Plan, ground: FoundationNetwork | None) -> None:
-    """Initialize a ``Cluster`` from the arguments that it took before it had a name."""
-    self._register(plan.topology.name, plan, ground, None)
-
-
-async def bring_up_cluster(self: Cluster) -> None:
-    """Register the resources after ``Cluster(plan, ground)``, whose ``nodes`` is a plain list."""
-    if "outputs" not in vars(self):
-        await self._compose()
-        vars(self).update(nodes=_node_table(self._plan), kubeconfig=self.outputs["kubeconfig"])
 
 
 def init_boot_images(

@@ -5,8 +5,11 @@ from typing import TYPE_CHECKING
 
 from talos_stacks.topology.inputs import *  # noqa: F403
 
+from .bring_up import BringUp as BringUp
+from .bring_up import BringUpArgs as BringUpArgs
 from .cluster import Cluster as Cluster
-from .cluster import NodeInfo as NodeInfo
+from .cluster_base import ClusterBase as ClusterBase
+from .cluster_base import NodeInfo as NodeInfo
 from .images import BootImages as BootImages
 from .images import BootImagesArgs as BootImagesArgs
 from .inputs.cluster_args import ClusterArgs as ClusterArgs
@@ -15,6 +18,8 @@ from .machine_config import MachineConfig as MachineConfig
 from .machine_config import MachineConfigArgs as MachineConfigArgs
 from .machine_secrets import MachineSecrets as MachineSecrets
 from .machine_secrets import MachineSecretsArgs as MachineSecretsArgs
+from .machines import Platform as Platform
+from .machines import PlatformArgs as PlatformArgs
 from .stack import StackConfig as StackConfig
 from .stack import load_stack as load_stack
 

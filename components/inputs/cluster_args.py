@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, is_dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 import pulumi
 
@@ -18,8 +18,14 @@ from ..runtime.sdk_patches import require_pulumi_version
 from .plan import Plan, default_config, prepare, read_config_object, validation_error, with_shared_settings
 from .project_folder import use_project_folder
 
-TopologyInput = TopologyArgs | Mapping[str, Any]
-"""A topology as typed objects, or as a mapping with the keys of the stack file. A mapping may hold typed objects."""
+if TYPE_CHECKING:
+    from ..images import BootImages
+    from ..machine_secrets import MachineSecrets
+
+TopologyInput = TopologyArgs | Mapping[str, Any] | Topology
+"""A topology as typed objects, as a mapping with the keys of the stack file, or as ``topology.load`` has returned it.
+
+A mapping may hold typed objects."""
 
 
 @dataclass(frozen=True)
@@ -35,6 +41,10 @@ class ClusterArgs:
     """
     folder: str | Path | None = None
     """The folder that contains ``patches``, and at which relative paths start. The default is the program's folder."""
+    secrets: "MachineSecrets | None" = field(default=None, kw_only=True)
+    """The machine secrets, if the program creates them itself. A deployed cluster cannot change to others."""
+    images: "BootImages | None" = field(default=None, kw_only=True)
+    """The boot images, if the program creates them itself, for example to boot its own machines from them."""
     _plan: Plan | None = field(default=None, init=False, repr=False, compare=False)
 
     @classmethod
@@ -95,6 +105,8 @@ def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
 
 
 def _to_plain(value: Any) -> Any:
+    if isinstance(value, Topology):
+        return _to_plain(value.settings)
     if is_dataclass(value):
         items = ((member.metadata.get("key", member.name), getattr(value, member.name)) for member in fields(value))
         return {key: _to_plain(item) for key, item in items if item is not None}

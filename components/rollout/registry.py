@@ -13,7 +13,7 @@ from ..nodes.base import ProvisionedNode, ReplacementRejected
 class NodeRegistry:
     """Resources by node name, added as the program declares them.
 
-    Read it only in hooks and late dependencies. These run after the program has declared every node.
+    Read it only in hooks and late dependencies. These run once it `is_complete`.
     """
 
     machines: dict[str, ProvisionedNode] = field(default_factory=dict)
@@ -24,6 +24,8 @@ class NodeRegistry:
     applies: dict[str, pulumi.CustomResource] = field(default_factory=dict)
     kubernetes: pulumi.Resource | None = None
     """The Kubernetes resource of a running cluster. None in a new cluster, where it comes after the applies."""
+    is_complete: asyncio.Event = field(default_factory=asyncio.Event)
+    """Existing machines wait for this, because a program may block between ``Platform`` and ``BringUp``."""
 
     async def config_of(self, name: str) -> str:
         """Return a node's desired config, or an empty string if it has none."""

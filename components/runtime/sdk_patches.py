@@ -26,6 +26,17 @@ REQUIRED_VERSION = ">=3.274.1"
 
 Pulumi.yaml has the same range, but versions from 2025 and earlier ignore that key."""
 
+_RESOURCE_ATTRIBUTES = (
+    "urn",
+    "id",
+    "_type",
+    "_name",
+    "_aliases",
+    "_childResources",
+    "_protect",
+    "_providers",
+    "_remote",
+)
 _CLEANUPS: dict[asyncio.AbstractEventLoop, list[Callable[[], Awaitable[None]]]] = {}
 """The Automation API runs several programs in one process, each with its own event loop."""
 _LAST_ACTIONS: dict[asyncio.AbstractEventLoop, contextlib.AsyncExitStack] = {}
@@ -57,6 +68,12 @@ def run_blocking(awaitable: Awaitable[T]) -> T:
     them, because the SDK expands it to the children that exist at that moment.
     """
     return _sync_await(awaitable)
+
+
+def stand_for(component: pulumi.ComponentResource, registered: pulumi.ComponentResource) -> None:
+    """Initialize a component as another object for one that is registered: both have the same URN and children."""
+    vars(component).update({name: vars(registered)[name] for name in _RESOURCE_ATTRIBUTES})
+    component._transformations = registered._transformations
 
 
 async def store_outputs(component: pulumi.ComponentResource, outputs: Mapping[str, Any]) -> None:

@@ -228,10 +228,6 @@ class DeployedState(DeployedCluster):
             **vars(DeployedCluster.of(state, platform)),
         )
 
-    def read(self, args: Any) -> None:
-        """Fill an empty instance in a state migration. Only the deprecated ``BringUp`` needs this; use `of`."""
-        vars(self).update(vars(self.of(StateIndex(args.old_state))))
-
     def with_import_of(self, topology: Topology, *, is_pki: bool = False) -> "DeployedState":
         """Return this state, with imported secrets if the stack file imports them. ``is_pki`` describes their source.
 

@@ -10,13 +10,6 @@ SHIMS: Mapping[str, Mapping[str, Callable[[Any], Any]]] = {
     "talos_stacks.clients.kubernetes.client": {"KubernetesError": renamed(said="message")},
     "talos_stacks.clients.kubernetes.nodes": {"Node": renamed(heard="is_reporting")},
     "talos_stacks.clients.talos.errors": {"TalosError": renamed(cure="hint"), "NotReady": renamed(cure="hint")},
-    "talos_stacks.components.bring_up": {
-        "BringUpArgs": renamed(takeover="order", own_provider="lifecycle_provider", everything="protected_components")
-    },
-    "talos_stacks.components.cluster": {
-        "Cluster.__init__": legacy_signature("init_cluster"),
-        "Cluster": retired_method("bring_up", "talos_stacks.components.deprecated:bring_up_cluster"),
-    },
     "talos_stacks.components.foundation.foundation": {"Foundation": renamed(ground="network")},
     "talos_stacks.components.images": {"BootImages.__init__": legacy_signature("init_boot_images")},
     "talos_stacks.components.machine_config": {"MachineConfig.__init__": legacy_signature("init_machine_config")},

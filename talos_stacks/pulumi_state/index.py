@@ -62,7 +62,13 @@ class StateIndex:
     @cached_property
     def cluster(self) -> "StateIndex":
         """The state without what a program has declared beside its ``Cluster``, such as other Talos resources."""
-        return self._where(lambda item: item.is_within(tokens.CLUSTER)) if self.recorded(tokens.CLUSTER) else self
+        if (component := self.only(tokens.CLUSTER)) is None:
+            return self
+        secrets = [item for item in self if item.type == tokens.SECRETS]
+        passed_in: set[str] = set()  # A cluster depends on the MachineSecrets that the program has given it.
+        if not any(item.is_within(tokens.CLUSTER) for item in secrets):
+            passed_in.update(*((item.urn, item.parent) for item in secrets if item.urn in component.dependencies))
+        return self._where(lambda item: item.is_within(tokens.CLUSTER) or item.urn in passed_in)
 
     @cached_property
     def machines(self) -> Mapping[str, StateResource]:

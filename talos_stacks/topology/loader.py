@@ -19,7 +19,7 @@ from talos_stacks.topology.platforms import PLATFORMS, bare_metal
 from talos_stacks.topology.platforms.bare_metal.automatic_networks import with_automatic_networks
 from talos_stacks.topology.platforms.bare_metal.rules import check_vip_interface, check_volume_disks
 from talos_stacks.topology.rules import RULES
-from talos_stacks.topology.topology import Topology
+from talos_stacks.topology.topology import Settings, Topology
 
 _NEED_HARDWARE = (check_vip_interface, check_volume_disks)
 
@@ -35,7 +35,7 @@ def load(raw: object, *, stack: str = "") -> Topology:
     Raises TopologyError with every error in the file: invalid values, unknown keys and broken rules.
     """
     topology = _load(raw, is_complete=True)
-    topology._stack = stack
+    topology._stack, topology._settings = stack, Settings(raw)
     return topology
 
 

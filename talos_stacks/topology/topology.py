@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Annotated, Any, Literal
 
@@ -70,7 +70,13 @@ IMAGE_FACTORY = "https://factory.talos.dev"
 """The public Image Factory that Sidero Labs runs."""
 
 
-# Create a Topology only with ``load``, which also runs the rules. Other code assumes that they hold.
+@dataclass(frozen=True)
+class Settings:
+    """A cluster in stack file form. Topologies that mean the same are equal, however they were written."""
+
+    raw: Any = field(default=None, compare=False)
+
+
 def _endpoint_addresses(topology: Topology, _: object) -> list[str]:
     """Return an endpoint that is no node or VIP, and its bare address if a program such as kube-vip may hold that."""
     nodes = (address for node in topology.nodes for address in node.addresses)
@@ -80,6 +86,7 @@ def _endpoint_addresses(topology: Topology, _: object) -> list[str]:
     return [*floating, topology.endpoint.host_port.lower()]
 
 
+# Create a Topology only with ``load``, which also runs the rules. Other code assumes that they hold.
 class Topology(Model):
     """A Talos cluster."""
 
@@ -155,6 +162,12 @@ class Topology(Model):
     _machine_zones: tuple[tuple[str, str], ...] = PrivateAttr(default=())
     _talos_platforms: tuple[tuple[str, str], ...] = PrivateAttr(default=())
     _stack: str = PrivateAttr(default="")
+    _settings: Settings = PrivateAttr(default=Settings())
+
+    @property
+    def settings(self) -> Any:
+        """The value that ``load`` was given. A changed copy of the topology still has the original."""
+        return self._settings.raw
 
     @property
     def stack(self) -> str:

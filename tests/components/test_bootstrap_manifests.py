@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
-from talos_stacks.components.bring_up import BringUp
+from talos_stacks.components.bring_up_steps import BringUpSteps
 from talos_stacks.components.changes.analysis import check_handover
 from talos_stacks.components.changes.change import StackChange
 
@@ -56,7 +56,7 @@ async def test_only_a_cluster_that_starts_empty_is_new(state, import_from, recov
         rollout=SimpleNamespace(etcd_exists=AsyncMock(return_value=etcd_exists)),
     )
     children = SimpleNamespace(_args=args, _deployed=DeployedState(**state))
-    result = BringUp._is_new_cluster(children, pulumi.Output.from_input("id"))
+    result = BringUpSteps._is_new_cluster(children, pulumi.Output.from_input("id"))
     assert await pulumi.Output.from_input(result).future() is expected
 
 

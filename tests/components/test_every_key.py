@@ -8,7 +8,6 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-import pulumi
 import pytest
 from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, describe
@@ -18,8 +17,9 @@ from talos_stacks.components.nodes import PLATFORMS
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import Plan, PlanError
 from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
-from tests.components.changes.support import PARENT, deployed_resources
+from tests.components.changes.support import deployed_resources
 from tests.components.every_key import _CASES_FILE, edited, keys, locations, planned, section, stack
 from tests.components.mocked import requests
 
@@ -77,8 +77,7 @@ def effect(kind: str, key: str) -> str:
     ]
     if texts[0] != texts[1]:
         return "configuration"
-    record = DeployedState()
-    record.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(old_state)))
+    record = DeployedState.of(StateIndex(copy.deepcopy(old_state)))
     has_new_source = new_plan.topology.secrets.import_from not in (None, old_plan.topology.secrets.import_from)
     imported = SecretsSource(Path(), ca_certificates=frozenset({"another"})) if has_new_source else None
     change = StackChange(record, new_plan, PLATFORMS[kind](), imported)

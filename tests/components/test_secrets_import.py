@@ -81,20 +81,17 @@ def test_state_that_arrives_with_the_registration_prevents_a_second_import(monke
     assert not register(SecretsSource(FILE), Engine)["Secrets", "own"].importId
 
 
-def test_generated_secrets_need_no_state():
-    assert not register(None)["MachineSecrets", "own"].state_migrations
-
-
 @pytest.mark.parametrize("is_alone", [True, False])
-def test_component_inside_a_cluster_leaves_its_outputs_to_the_cluster(is_alone, monkeypatch):
+def test_outputs_are_left_to_a_cluster_which_also_hides_the_imported_certificate(is_alone, monkeypatch):
     monkeypatch.setattr(MachineSecrets, "register_outputs", register_outputs := Mock())
 
     async def program():
-        secrets = MachineSecrets("own", MachineSecretsArgs("v1.13", SecretsSource(FILE), registers_outputs=is_alone))
+        opts = None if is_alone else pulumi.ResourceOptions(parent=pulumi.ComponentResource(tokens.CLUSTER, "main"))
+        secrets = MachineSecrets("own", MachineSecretsArgs("v1.13", SecretsSource(FILE)), opts)
         assert await secrets.credentials.is_known() is not is_alone
 
     run_program(program, preview=True)
-    assert register_outputs.called is is_alone
+    register_outputs.assert_not_called()
 
 
 @pytest.mark.parametrize("stack", ["lab", "takeover"])

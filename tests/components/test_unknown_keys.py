@@ -4,7 +4,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
-from talos_stacks.components.bring_up import BringUp
+from talos_stacks.components.bring_up_steps import BringUpSteps
 from talos_stacks.components.rollout.upgrade_config import installer_amendment
 
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -32,7 +32,7 @@ def test_strict_parser_rejects_the_config():
 
 def test_kubeconfig_gets_the_endpoint_of_a_held_control_plane():
     children = SimpleNamespace(_deployed=SimpleNamespace(kubeconfig=("urn", "https://127.0.10.5:6443")))
-    assert "https://192.0.2.5:6443" in BringUp._with_current_endpoint(children, KUBECONFIG, DEPLOYED)
+    assert "https://192.0.2.5:6443" in BringUpSteps._with_current_endpoint(children, KUBECONFIG, DEPLOYED)
 
 
 def test_upgrade_without_new_settings_leaves_the_config_alone():

@@ -12,7 +12,7 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
-from talos_stacks.components import cluster as program
+from talos_stacks.components import machines as program
 from talos_stacks.internal_variables import CHECK_DELETION, CONFIRMED_INPUTS, UNREACHABLE_VMS
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark

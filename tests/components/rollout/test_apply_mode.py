@@ -5,6 +5,7 @@ import pytest
 from talos_stacks.components.rollout.apply_mode import choose_apply_mode
 
 from talos_stacks.deployed.state import AppliedConfig, DeployedState
+from talos_stacks.pulumi_state import StateIndex
 
 
 def deployed(mode, **fields):
@@ -32,6 +33,5 @@ async def test_apply_mode_depends_on_the_state_and_the_change(setting, state, te
 
 def test_apply_mode_is_read_from_the_state():
     apply = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "urn::a"}
-    state = DeployedState()
-    state.read(pulumi.StateMigrationArgs("urn::parent", [{**apply, "inputs": {"applyMode": "staged"}}]))
+    state = DeployedState.of(StateIndex([{**apply, "inputs": {"applyMode": "staged"}}]))
     assert state.nodes["a"].mode == "staged"

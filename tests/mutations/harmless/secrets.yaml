@@ -1,5 +1,5 @@
 equivalent:
-  components/bring_up.py:
+  components/bring_up_steps.py:
     '_add_kubeconfig unprotected pulumi.Output.secret(texts.apply(lambda pair: self._with_cur': It derives from a machine config and from kubeconfigRaw, which are both secret.
     '_build_talosconfig unprotected pulumi.Output.secret(values.apply(partial(_render_talosconfi': It derives from the credentials, which MachineSecrets always marks.
   components/config_apply.py:

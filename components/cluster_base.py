@@ -1,0 +1,195 @@
+"""The base class of a cluster, which checks an update before the cluster's parts are registered."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, TypedDict
+
+import pulumi
+
+from talos_stacks.clients.rejected_logins import forget_rejections
+from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.begun_update import FINISHED
+from talos_stacks.topology import Topology
+
+from .changes.pinned_images import effective_installer
+from .images import BootImagesArgs
+from .inputs.cluster_args import ClusterArgs
+from .inputs.plan import Plan
+from .machine_secrets import MachineSecretsArgs
+from .nodes.base import FoundationNetwork
+from .outputs.health import when_healthy
+from .runtime.interruption import warn_when_interrupted
+from .runtime.providers import talos_provider
+from .runtime.registry import current_program
+from .runtime.sdk_patches import run_blocking
+from .state.address_mapping import AddressMapping
+from .state.cert_renewal import CertRenewal
+from .state.disk_gaps import remove_disk_gaps
+from .state.previous import PreviousState, StateReader
+from .state.secrets_correction import SecretsCorrection, correct_secrets
+from .transforms.guard import GuardedComponent
+from .transforms.samples import cluster_samples
+from .update.checks import StateReaders, check_update, describe_unplannable, read_previous
+from .update.cluster_update import ClusterUpdate
+from .update.own_parts import check_own_parts
+from .update.pulumi_flags import reject_replaced_components
+from .update.shared import images_args, secrets_args
+
+if TYPE_CHECKING:
+    from .bring_up import BringUp
+
+
+class NodeInfo(TypedDict):
+    """One node of a cluster. ``image`` is a key of the topology's ``images``; ``installer`` is the installer image."""
+
+    name: str
+    role: str
+    address: str
+    image: str
+    installer: str
+
+
+class ClusterBase(GuardedComponent, ABC):
+    """A cluster without its parts. Subclass it, and copy `Cluster.compose`, to compose the parts in your own way.
+
+    The topology alone determines the number and the names of the child resources. The names do not include the
+    component's name, so a stack can hold only one cluster.
+    """
+
+    topology: Topology
+    """The validated topology."""
+    secrets_args: MachineSecretsArgs
+    """The arguments of ``MachineSecrets`` that the topology asks for."""
+    images_args: BootImagesArgs
+    """The arguments of ``BootImages`` that the topology asks for."""
+    endpoint: pulumi.Output[str]
+    """The URL of the Kubernetes API. It is known before the cluster exists, so a DNS record can use it."""
+    nodes: pulumi.Output[list[NodeInfo]]
+    """The nodes in the order of the topology, also known before the cluster exists."""
+    talosconfig: pulumi.Output[str]
+    """A secret talosconfig with the role os:admin. Its endpoints are the control plane nodes."""
+    outputs: Mapping[str, pulumi.Output[Any]]
+    """``endpoint``, ``nodes``, ``kubeconfig`` and ``talosconfig`` by name, to export as stack outputs.
+
+    This kubeconfig skips the final health check, so that an unhealthy node does not fail an unrelated update.
+    With ``talosAccess`` and ``apiServer.oidc``, there is also ``oidcKubeconfig``, which has no secret.
+    """
+
+    def __init__(self, name: str, args: ClusterArgs, opts: pulumi.ResourceOptions | None = None) -> None:
+        """Validate the cluster, compare it with the Pulumi state and register all its resources.
+
+        Pulumi passes in the state when the component is registered, so this blocks until the resources in
+        ``opts.depends_on`` exist.
+
+        Raises:
+            pulumi.RunError: The topology is invalid, or the running cluster cannot make the requested change.
+        """
+        _reject_second_cluster(name)
+        forget_rejections()
+        plan = args.validate(opts=opts)
+        check_own_parts(plan, args.secrets, args.images)
+        reject_replaced_components(name, opts)
+        if current_program().instructions.is_state_check:
+            if identity := plan.topology.platform.login_inputs():
+                send(ProgramReport(openstack_identity=identity))
+            readers = self._register(name, plan, args, opts)
+            raise state_check_result(describe_unplannable(plan, run_blocking(read_previous(plan, readers))))
+        network = _foundation_network(plan.topology)
+        readers = self._register(name, plan, args, opts)
+        run_blocking(self._check(plan, readers, args, network))
+        self._set_outputs(self.compose(args))
+
+    @abstractmethod
+    def compose(self, args: ClusterArgs) -> "BringUp":
+        """Register the parts, each with this cluster as its parent, and return the last one."""
+
+    @cached_property
+    def kubeconfig(self) -> pulumi.Output[str]:
+        """The secret admin kubeconfig. In every update it resolves after the rollout, once all nodes are healthy.
+
+        The update fails if they are not healthy within ``rollout.timeout``.
+        """
+        return when_healthy(self.outputs["kubeconfig"], self.topology, self._credentials)
+
+    def _register(self, name: str, plan: Plan, args: ClusterArgs, opts: pulumi.ResourceOptions | None) -> StateReaders:
+        """Register the components whose state migrations read the state."""
+        state, renewal, addresses = PreviousState(), CertRenewal(), AddressMapping(plan.topology)
+        correction = SecretsCorrection()
+        correct = partial(correct_secrets, plan.topology, plan.secrets_source, correction=correction)
+        migration = state.read_during(correct, renewal.migrate, remove_disk_gaps, addresses.read)
+        # Commands find the program's own secrets by this dependency.
+        own = pulumi.ResourceOptions(state_migrations=[migration], depends_on=[args.secrets] if args.secrets else None)
+        super().__init__(tokens.CLUSTER, name, pulumi.ResourceOptions.merge(opts, own))
+        current_program().cluster_name = name
+        # Its URN lacks the cluster's name, so it also has the state of a cluster that was renamed.
+        bring_up_state = StateReader()
+        options = pulumi.ResourceOptions(parent=self, state_migrations=[bring_up_state.read])
+        bring_up = pulumi.ComponentResource(tokens.BRING_UP, "bring-up", None, options)
+        secrets = args.secrets._state if args.secrets else None
+        return StateReaders(bring_up, state, bring_up_state, renewal, addresses, correction, secrets)
+
+    async def _check(
+        self, plan: Plan, readers: StateReaders, args: ClusterArgs, network: FoundationNetwork | None
+    ) -> None:
+        await self.check_transforms(lambda: cluster_samples(plan.topology, readers.state.resources))
+        change = await check_update(self, plan, readers)
+        warn_when_interrupted()
+        self.topology = topology = change.plan.topology
+        self.secrets_args, self.images_args = secrets_args(change), images_args(change)
+        self.nodes = pulumi.Output.from_input(_node_table(change.plan))
+        self.endpoint = pulumi.Output.from_input(topology.endpoint.url)
+        provider = talos_provider("talos", topology.image_factory, self)
+        self._providers = {**self._providers, provider.package: provider}  # for the parts to inherit
+        self._update = ClusterUpdate(self, change, readers, provider, network, args.secrets)
+
+    def _set_outputs(self, bring_up: "BringUp") -> None:
+        if bring_up is None:  # Pulumi would delete what the program has left out.
+            raise pulumi.RunError(f"{type(self).__name__}.compose must create a BringUp, and return it")
+        self._credentials, self.talosconfig = bring_up._credentials, bring_up.talosconfig
+        self.outputs = {
+            "endpoint": self.endpoint,
+            "nodes": self.nodes,
+            "kubeconfig": bring_up.kubeconfig,
+            "talosconfig": self.talosconfig,
+        }
+        if bring_up.oidc_kubeconfig is not None:
+            self.outputs = {**self.outputs, "oidcKubeconfig": bring_up.oidc_kubeconfig}
+        # The commands read it here, because a program need not export it.
+        self.register_outputs({"kubeconfig": bring_up.kubeconfig, FINISHED: bring_up._finished})
+
+
+def _node_table(plan: Plan) -> list[NodeInfo]:
+    return [
+        NodeInfo(
+            name=node.name,
+            role=node.role,
+            address=str(node.address),
+            image=node.image,
+            installer=effective_installer(plan, node),
+        )
+        for node in plan.topology.nodes
+    ]
+
+
+def state_check_result(changes: Sequence[str]) -> pulumi.RunError:
+    """Report a state check, and return its error. Only a failed program keeps Pulumi from deleting the resources."""
+    send(ProgramReport(unplannable=changes))
+    return pulumi.RunError("stopped after the state check" if changes else "no state migration is due")
+
+
+def _reject_second_cluster(name: str) -> None:
+    if first := current_program().cluster_name:
+        raise pulumi.RunError(
+            f'cannot add Cluster "{name}": this stack already has Cluster "{first}", and a stack can hold only one;'
+            " create a separate stack for each cluster"
+        )
+
+
+def _foundation_network(topology: Topology) -> FoundationNetwork | None:
+    if not topology.platform.foundation_stack:
+        return None
+    from .foundation import find_network  # imports the large Scaleway SDK
+
+    return run_blocking(find_network(topology))
