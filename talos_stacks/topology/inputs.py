@@ -831,7 +831,7 @@ class OwnRoleArgs:
     machine_type: Literal["controlplane", "worker"] | None = field(default=None, metadata={"key": "machineType"})
     """The Talos machine type of the role's nodes."""
     labels: Mapping[str, str] | None = None
-    """Kubernetes labels for the role's Nodes."""
+    """Kubernetes labels for the role's Nodes, such as `node-role.kubernetes.io/gpu: ''`."""
     taints: Mapping[str, str] | None = None
     """Kubernetes taints for the role's Nodes, by key. Each value is `effect` or `value:effect`."""
     nodes: Mapping[str, Any] | None = None
@@ -1326,7 +1326,7 @@ class TopologyArgs:
     """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: Mapping[str, OwnRoleArgs] | None = None
     """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for a built-in
-    role can set only `nodes` and, for workers, `workersAtOnce`."""
+    role can set only `labels`, `nodes` and, for workers, `workersAtOnce`."""
     platform: BareMetalSettingsArgs | OpenStackSettingsArgs | ProxmoxSettingsArgs | ScalewaySettingsArgs
     """The platform that the machines run on."""
     nodes: Sequence[BareMetalNodeArgs | OpenStackNodeArgs | ProxmoxNodeArgs | ScalewayNodeArgs]

@@ -81,8 +81,9 @@ class Node(Model):
     @property
     def known_role(self) -> Role:
         """The node's role, with its labels and taints."""
-        # Private attributes are slow in pydantic, and this runs a million times for 1,000 nodes. Try ROLES first.
-        return ROLES.get(self.role) or cast(Role, self._own_role)
+        # Pydantic is slow to look up `self._own_role`, and this runs a million times for 1,000 nodes.
+        private = cast("dict[str, Role | None]", self.__pydantic_private__)
+        return private["_own_role"] or ROLES[self.role]
 
     @property
     def machine_type(self) -> MachineType:

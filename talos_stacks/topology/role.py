@@ -1,12 +1,12 @@
 """Node roles. Each role maps to one of Talos's two machine types."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Annotated, Literal
 
 from pydantic import Field, PlainValidator, ValidationInfo, WithJsonSchema, field_validator
 
-from talos_stacks.topology.labels import worker_may_set
+from talos_stacks.topology.labels import ROLE_ANNOTATION, ROLE_LABEL
 from talos_stacks.topology.model import Data, Model, reject, reject_unknown
 from talos_stacks.topology.types import DOMAIN, LABEL, CountOrPercentage, matching, typed
 
@@ -25,9 +25,11 @@ class Role:
     machine_type: MachineType
     many: str
     labels: Mapping[str, str] = field(default_factory=dict, hash=False)
-    """The labels of the role's Nodes, in addition to those from patches."""
+    """The labels that Talos sets on the role's Nodes, in addition to those from patches."""
     taints: Mapping[str, str] = field(default_factory=dict, hash=False)
     """The taints of the role's Nodes, each as ``effect`` or ``value:effect``."""
+    label_annotations: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The annotations that stand for a worker's ``node-role.kubernetes.io`` labels, which an update sets."""
 
     @property
     def registered_taints(self) -> list[dict[str, str]]:
@@ -93,7 +95,7 @@ class OwnRole(Model):
     machine_type: MachineType = "worker"
     """The Talos machine type of the role's nodes."""
     labels: dict[LabelName, LabelValue] = Field(default_factory=dict)
-    """Kubernetes labels for the role's Nodes."""
+    """Kubernetes labels for the role's Nodes, such as `node-role.kubernetes.io/gpu: ""`."""
     taints: dict[LabelName, Taint] = Field(default_factory=dict)
     """Kubernetes taints for the role's Nodes, by key. Each value is `effect` or `value:effect`."""
     nodes: Data = Field(default_factory=dict)
@@ -109,15 +111,14 @@ class OwnRole(Model):
             reject("does not apply to control plane nodes, which always change one at a time", "remove it")
         return value
 
-    @field_validator("labels")
-    @classmethod
-    def _validate_labels(cls, labels: dict[str, str], info: ValidationInfo) -> dict[str, str]:
-        for label in labels:
-            if info.data.get("machine_type") == "worker" and not worker_may_set(label):
-                message = f"has {label}, which Kubernetes does not allow a worker to set on itself"
-                reject(message, "use your own prefix", hidden=True)
-        return labels
-
     def as_role(self, name: str) -> Role:
-        """Return this custom role as a ``Role`` with the given name."""
-        return Role(name, self.machine_type, f"{name} nodes", self.labels, self.taints)
+        """Return the ``Role`` with the given name. A built-in role gets only the labels of this entry."""
+        role = ROLES.get(name) or Role(name, self.machine_type, f"{name} nodes", taints=self.taints)
+        labels = dict(role.labels)
+        annotations = {}
+        for key, value in self.labels.items():
+            if role.machine_type == "worker" and key.startswith(ROLE_LABEL):
+                annotations[ROLE_ANNOTATION + key.removeprefix(ROLE_LABEL)] = value
+            else:
+                labels[key] = value
+        return replace(role, labels=labels, label_annotations=annotations)

@@ -133,7 +133,7 @@ class Topology(Model):
     """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: dict[CustomRoleName, OwnRole] = Field(default_factory=dict)
     """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for a built-in role
-    can set only `nodes` and, for workers, `workersAtOnce`."""
+    can set only `labels`, `nodes` and, for workers, `workersAtOnce`."""
     platform: Platform
     """The infrastructure that the nodes run on. `kind` determines the other keys."""
     # ``load`` leaves out the nodes that are retiring or that join in a later update.
@@ -182,16 +182,18 @@ class Topology(Model):
     @field_validator("nodes")
     @classmethod
     def _attach_custom_roles(cls, nodes: tuple[Node, ...], info: ValidationInfo) -> tuple[Node, ...]:
-        custom = info.data.get("roles", {})
+        roles = {name: entry.as_role(name) for name, entry in info.data.get("roles", {}).items()}
         for node in nodes:
-            if node.role not in ROLES:  # a custom role that failed validation is missing from info.data
-                node._own_role = custom.get(node.role, OwnRole()).as_role(node.role)
+            if node.role in roles:
+                node._own_role = roles[node.role]
+            elif node.role not in ROLES:  # a custom role that failed validation is missing from info.data
+                node._own_role = OwnRole().as_role(node.role)
         return nodes
 
     @property
     def known_roles(self) -> tuple[Role, ...]:
         """The built-in roles and the stack's custom roles."""
-        return (*ROLES.values(), *(custom.as_role(name) for name, custom in self.roles.items() if name not in ROLES))
+        return tuple((ROLES | {name: entry.as_role(name) for name, entry in self.roles.items()}).values())
 
     def without_inactive_nodes(self) -> Topology:
         """Return a copy whose ``nodes`` excludes those that are retiring or that join in a later update."""

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 LABEL = document("KubeNodeConfig", labels={"node-role.kubernetes.io/gpu": "true"})
 PROBLEM = "a worker may not set the label node-role.kubernetes.io/gpu on itself, so none of its labels would apply"
-HINT = "set it through the Kubernetes API after the node joins, or use another prefix"
+HINT = "use another prefix, or move a node-role.kubernetes.io label to roles.NAME.labels in the stack file"
 
 
 def test_all_example_stacks_have_no_findings(checkout: Path, run: Run) -> None:

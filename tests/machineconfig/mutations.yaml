@@ -324,7 +324,8 @@
 - rule: worker-label
   line: >-
     patches/worker/70-x.yaml:3 (w1): a worker may not set the label node-role.kubernetes.io/db on itself, so none
-    of its labels would apply; set it through the Kubernetes API after the node joins, or use another prefix
+    of its labels would apply; use another prefix, or move a node-role.kubernetes.io label
+    to roles.NAME.labels in the stack file
     [worker-label]
   files:
     worker/70-x.yaml: |
@@ -508,7 +509,8 @@
 - rule: worker-label
   line: >-
     patches/worker/70-x.yaml:4 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself, so
-    none of its labels would apply; set it through the Kubernetes API after the node joins, or use another prefix
+    none of its labels would apply; use another prefix, or move a node-role.kubernetes.io label
+    to roles.NAME.labels in the stack file
     [worker-label]
   files:
     worker/70-x.yaml: |
@@ -742,8 +744,8 @@
 - rule: kubelet-label
   line: >-
     patches/worker/70-x.yaml:4 (w1): the kubelet will not start: a node may not set the label
-    node-role.kubernetes.io/worker on itself; set it through the Kubernetes API after the node joins, or use
-    another prefix [kubelet-label]
+    node-role.kubernetes.io/worker on itself; use another prefix, or move a node-role.kubernetes.io
+    label to roles.NAME.labels in the stack file [kubelet-label]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -753,7 +755,8 @@
 - rule: kubelet-label
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): the kubelet will not start: a node may not set the label node.k8s.io/x
-    on itself; set it through the Kubernetes API after the node joins, or use another prefix [kubelet-label]
+    on itself; use another prefix, or move a node-role.kubernetes.io label
+    to roles.NAME.labels in the stack file [kubelet-label]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1

@@ -309,8 +309,8 @@ def test_only_restricted_worker_labels_are_rejected(tmp_path: Path) -> None:
     lines = patch_check_lines(stack(), with_patches(tmp_path, {"worker/70-l.yaml": LABELS}))
     assert lines == [
         "patches/worker/70-l.yaml:4 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself,"
-        " so none of its labels would apply; set it through the Kubernetes API after the node joins,"
-        " or use another prefix"
+        " so none of its labels would apply; use another prefix, or move a node-role.kubernetes.io label to"
+        " roles.NAME.labels in the stack file"
     ]
 
 

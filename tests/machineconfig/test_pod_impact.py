@@ -17,6 +17,12 @@ def locations(old, new):
     return [str(impact.location) for impact in pod_impacts(old, new)]
 
 
+def test_of_the_annotations_only_a_lost_role_label_warns():
+    annotated = config({"nodeAnnotations": {"node-role.talos-stacks.dev/gpu": "", "example.net/owner": "a"}})
+    (location,) = locations(annotated, config())
+    assert "node-role.talos-stacks.dev/gpu" in location and locations(config(), annotated) == []
+
+
 def kubelet(settings):
     """Return a config with these settings, of which those with a hyphen are flags."""
     flags = {key: value for key, value in settings.items() if "-" in key}

@@ -1,7 +1,7 @@
 """Compare the labels and taints of a Node with those of its machine config. Makes no calls.
 
 Talos updates a worker's Node with the kubelet's credentials, and NodeRestriction rejects that whole request if it
-changes a taint. The kubelet reads its own taints only when it registers. So an update sets both kinds itself.
+changes a taint or a role label. The kubelet reads its own taints only when it registers. So an update sets them itself.
 Sources: controllers/k8s/node_apply.go in Talos v1.10 to v1.14, and admitNode in Kubernetes's noderestriction plugin.
 """
 
@@ -17,6 +17,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.labels import CONTROL_PLANE_LABELS, role_labels_in
 
 CHANGING = "talos-stacks.dev/changing-marks"
 """The annotation with the marks that a config adds or drops. It precedes that config, which then no longer says so."""
@@ -76,6 +77,8 @@ class MarkChanges:
             """A taint that only a patch registers the Node with may be meant to go once the node works."""
             if mark.effect and mark.key.endswith(_STARTUP_TAINTS):
                 return False
+            if not mark.effect and mark.key in CONTROL_PLANE_LABELS and not node.is_controlplane:
+                return False  # A patch or a manual edit can ask for what the stack file may not.
             return mark in managed or mark in changing or mark.key in node.known_role.taints
 
         def is_ours(mark: Mark) -> bool:
@@ -124,8 +127,9 @@ def _find(config: str, *keys: str) -> Any:
 
 
 def _managed_marks(config: str) -> set[Mark]:
-    """Return the marks that Talos tries to keep on the Node."""
-    marks = {Mark(key, str(value)) for key, value in (_find(config, "nodeLabels") or {}).items()}
+    """Return the marks that Talos tries to keep on the Node, and the role labels."""
+    labels = {**(_find(config, "nodeLabels") or {}), **role_labels_in(_find(config, "nodeAnnotations") or {})}
+    marks = {Mark(key, str(value)) for key, value in labels.items()}
     for key, text in (_find(config, "nodeTaints") or {}).items():
         value, _, effect = str(text).rpartition(":")
         if effect:

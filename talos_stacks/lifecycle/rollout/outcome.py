@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
+from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.health import etcd_alarms
 from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.polling import WaitOptions, label
+from talos_stacks.health.polling import WaitOptions, all_of, label
 from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.health.try_mode import is_on_trial
@@ -16,10 +17,12 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.last_check import wait_for_entries
 from talos_stacks.lifecycle.node.open_records import GIVING_UP, OpenRecords, combine_per_node, read_open_records
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
 from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates, Uncordon
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.labels import role_labels_in
 
 _CONCURRENCY = 50
 _LAST_LOOK_SECONDS = 60.0
@@ -45,6 +48,7 @@ class OutcomeCheck:
         self._wait_options = wait_options
         self._changed = changed
         self._blank: set[str] = set()
+        self._before_deletions: Mapping[str, KubernetesNode] = {}
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self.has_manifest_entries = False
         self.failures: Mapping[str, str] = {}
@@ -58,6 +62,7 @@ class OutcomeCheck:
         """
         answer = await self._read_records(QUICK_PROBE)
         records = OpenRecords.of((), ()) if isinstance(answer, Unknown) else answer  # The last look reads them again.
+        self._before_deletions = records.nodes
         self.has_manifest_entries = bool(records.rollouts)
         has_entries = bool(records.records or self._changed.names)
         is_brief = has_entries and (is_partial or await self._is_repair(leaving))
@@ -71,7 +76,7 @@ class OutcomeCheck:
         if self.has_manifest_entries:
             await wait_for_entries(self._topology, self._credentials, self._wait_options)
 
-    async def require_nothing_open(self, besides: str = "") -> None:
+    async def require_nothing_open(self, besides: str = "") -> OpenRecords:
         """Raise OperationError if the list cannot be read, or has an entry of a node not held and not ``besides``."""
         timeout = min(self._wait_options.timeout, _LAST_LOOK_SECONDS)
         records = await self._read_records(replace(self._wait_options, timeout=timeout))
@@ -90,6 +95,26 @@ class OutcomeCheck:
             problems += [*map(str, combine_per_node(due)), _OTHER_WAYS]
         if problems:
             raise OperationError("\n".join([*self.failures.values(), *problems]))
+        return records
+
+    async def restore_role_labels(self, records: OpenRecords) -> None:
+        """Set the role labels that the Nodes in ``records`` have lost since `repeat_gates`. Raises NotReady.
+
+        Pulumi runs deletions last, and a resource that has set such a label until now removes it when it is deleted.
+        """
+
+        def has_lost_label(node: Node) -> bool:
+            wanted = set(role_labels_in(node.known_role.label_annotations))
+            if before := self._before_deletions.get(node.name):
+                wanted &= before.labels.keys()
+            return node.name in records.nodes and not wanted <= records.nodes[node.name].labels.keys()
+
+        nodes = [node for node in self._topology.nodes if not node.hold and has_lost_label(node)]
+        if not nodes:
+            return
+        gate, control_planes = MarkGate(self._topology, is_required=True), self._topology.controlplanes
+        async with self._wait_options.client_pool(self._credentials) as client_pool:
+            await all_of(gate.wait(node, control_planes, client_pool, self._wait_options) for node in nodes)
 
     async def describe_unverified(self) -> list[str]:
         """Return why nodes are not known to run their configs. None of these reasons is work that a run has left."""

@@ -317,11 +317,14 @@ def _kubelet(facts: NodeFacts) -> Iterator[Setting]:
 def _role(facts: NodeFacts) -> Iterator[Setting]:
     """Require the labels and taints of the node's role."""
     role = facts.node.known_role
-    labels_key, taints_key = (
-        "role" if role.name in ROLES else f"roles.{role.name}.{key}" for key in ("labels", "taints")
-    )
+    built_in = ROLES.get(role.name)
+    labels_key = f"roles.{role.name}.labels"
+    taints_key = "role" if built_in else f"roles.{role.name}.taints"
     for name, value in role.labels.items():
-        yield _setting(labels_key, "all/44-role", Form(MAIN, ("machine", "nodeLabels", name), value))
+        key = "role" if built_in and built_in.labels.get(name) == value else labels_key
+        yield _setting(key, "all/44-role", Form(MAIN, ("machine", "nodeLabels", name), value))
+    for name, value in role.label_annotations.items():
+        yield _setting(labels_key, "all/44-role", Form(MAIN, ("machine", "nodeAnnotations", name), value))
     for (name, value), registered in zip(role.taints.items(), role.registered_taints, strict=True):
         by_kubelet = _field("machine.kubelet.extraConfig.registerWithTaints", [registered])
         by_talos = Form(MAIN, ("machine", "nodeTaints", name), value)

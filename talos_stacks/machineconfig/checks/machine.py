@@ -34,7 +34,7 @@ CONTROL_PLANE_FIELDS = (
 )
 """Settings that a worker ignores."""
 
-_LABEL_HINT = "set it through the Kubernetes API after the node joins, or use another prefix"
+_LABEL_HINT = "use another prefix, or move a node-role.kubernetes.io label to roles.NAME.labels in the stack file"
 
 
 def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:

@@ -10,8 +10,10 @@ from talos_stacks.machineconfig.paths import ConfigPath, kind_of, values_by_titl
 from talos_stacks.machineconfig.pod_impact.model import ConfigPair, PodImpact, as_list
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
+from talos_stacks.topology.labels import ROLE_ANNOTATION
 
 _TAINTS, _LABELS = ("machine", "nodeTaints"), ("machine", "nodeLabels")
+_ANNOTATIONS = ("machine", "nodeAnnotations")
 _REGISTERED_TAINTS = ("machine", "kubelet", "extraConfig", "registerWithTaints")
 _OF_CONTROL_PLANES = (
     "node-role.kubernetes.io/control-plane",
@@ -49,14 +51,16 @@ def find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
 
 def find_lost_labels(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a label that is removed or gets another value."""
-    old, new = pair.maps(*_LABELS)
-    for key, value in old.items():
-        if key not in _OF_CONTROL_PLANES and new.get(key) != value:
-            consequence = (
-                f"{'changes' if key in new else 'is removed'}, so DaemonSets that select it leave the node, other pods"
-                " that select it stop when the kubelet restarts, and volumes that are bound to it strand their pods"
-            )
-            yield pair.impact((*_LABELS, key), consequence, "first make sure that nothing selects the old label")
+    for field, prefix in ((_LABELS, ""), (_ANNOTATIONS, ROLE_ANNOTATION)):
+        old, new = pair.maps(*field)
+        for key, value in old.items():
+            if key.startswith(prefix) and key not in _OF_CONTROL_PLANES and new.get(key) != value:
+                consequence = (
+                    f"{'changes' if key in new else 'is removed'}, so DaemonSets that select it leave the node, other"
+                    " pods that select it stop when the kubelet restarts, and volumes that are bound to it strand"
+                    " their pods"
+                )
+                yield pair.impact((*field, key), consequence, "first make sure that nothing selects the old label")
 
 
 def find_lost_storage(pair: ConfigPair) -> Iterator[PodImpact]:

@@ -80,6 +80,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(nodes.check_accept_quorum_loss, reads=_ROLES),
     Rule(nodes.check_schedulable_node, warning=True),
     Rule(nodes.check_built_in_roles),
+    Rule(nodes.check_role_labels, reads=(("roles", "*", "machineType"),)),
     Rule(nodes.check_unused_roles, warning=True, reads=_ROLES),
     Rule(nodes.check_bootstrap_node, reads=(*_ROLES, ("nodes", "*", "name"))),
     Rule(images.check_images_declared, reads=(("images", "*"),)),

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, did_you_mean, plural
+from talos_stacks.topology.labels import CONTROL_PLANE_LABELS, ROLE_LABEL, worker_may_set
 from talos_stacks.topology.role import ROLES
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.tpm import tpm_error
@@ -50,14 +51,29 @@ def check_accept_quorum_loss(topology: Topology) -> Iterator[Finding]:
 
 
 def check_built_in_roles(topology: Topology) -> Iterator[Finding]:
-    """Allow only ``nodes`` in the entry of a built-in role, and ``workersAtOnce`` for workers."""
+    """Allow only ``labels`` and ``nodes`` in the entry of a built-in role, and ``workersAtOnce`` for workers."""
     for name, role in topology.roles.items():
-        if name == "controlplane" and role.model_fields_set - {"nodes"}:
+        if name == "controlplane" and role.model_fields_set - {"labels", "nodes"}:
             message = "is a built-in role whose nodes always change one at a time"
-            yield Finding.at(("roles", name), name, message, "set only nodes, or use another name")
-        elif name in ROLES and role.model_fields_set - {"nodes", "workers_at_once"}:
-            hint = "set only nodes and workersAtOnce, or use another name"
+            yield Finding.at(("roles", name), name, message, "set only labels and nodes, or use another name")
+        elif name in ROLES and role.model_fields_set - {"labels", "nodes", "workers_at_once"}:
+            hint = "set only labels, nodes and workersAtOnce, or use another name"
             yield Finding.at(("roles", name), name, "is a built-in role", hint)
+
+
+def check_role_labels(topology: Topology) -> Iterator[Finding]:
+    """Reject a label that Kubernetes reserves in a role of workers, unless it names a role that a worker can have."""
+    for role in topology.known_roles:
+        if role.machine_type != "worker" or role.name not in topology.roles:
+            continue
+        path = ("roles", role.name, "labels")
+        for label in topology.roles[role.name].labels:
+            if label in CONTROL_PLANE_LABELS:
+                message = f"has {label}, which would make workers pass for control plane nodes"
+                yield Finding.at(path, NOTHING, message, "remove it")
+            elif not (worker_may_set(label) or label.startswith(ROLE_LABEL)):
+                message = f"has {label}, which Kubernetes does not allow a worker to set on itself"
+                yield Finding.at(path, NOTHING, message, f"use {ROLE_LABEL} or your own prefix")
 
 
 def check_unused_roles(topology: Topology) -> Iterator[Finding]:

@@ -69,6 +69,8 @@ class Commit:
     timeout: int = 600
     extensions: tuple[str, ...] = ()
     power_cycle: bool = False
+    worker_labels: tuple[tuple[str, str], ...] = ()
+    held: tuple[str, ...] = ()
 
     def plan(self, patches: Path):
         (patches / "all").mkdir()
@@ -80,6 +82,7 @@ class Commit:
         nodes = [
             {"name": name, "role": "worker" if name[0] == "w" else "controlplane", "address": f"192.0.2.{number}"}
             | {"cores": 2, "memory": self.memory, "vmId": 100 + number, "retire": name in self.retiring}
+            | {"hold": name in self.held}
             for number, name in enumerate(_MACHINES, 1)
             if name in self.nodes
         ]
@@ -93,6 +96,8 @@ class Commit:
             "rollout": {"workersAtOnce": self.at_once, "timeout": self.timeout},
             "nodes": nodes,
         }
+        if self.worker_labels:
+            cluster["roles"] = {"worker": {"labels": dict(self.worker_labels)}}
         if self.power_cycle:
             cluster["rollout"]["rebootMode"] = "powercycle"
         if "cp2" in self.nodes:
@@ -315,6 +320,8 @@ class _Update:
                 await client.apply(config, mode=ApplyMode.AUTO)
             self._stack.store("nodes", node.name, AppliedConfig(node.name, machine.address, config))
 
+        if node.hold:
+            return
         if stored is None or stored.text != config or node.name in self._change.state.ahead.configs:
             step = partial(self._step, tokens.CONFIGURATION_APPLY, node.name, provider, self._config_gates)
             await step(operation="update" if stored else "create", machineConfigurationInput=config)

@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.inspection.node_marks import CHANGING
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.program_report.file import start_report
-from tests.components.rollout.memory_updates import Commit, Stack
+from tests.components.rollout.memory_updates import NODES, Commit, Stack
 from tests.memory_cluster.errors import HttpError
 from tests.reports import reported
 
@@ -29,6 +29,8 @@ pytestmark = pytest.mark.slow
 
 START = Commit(talos="v1.13.9", kubernetes="v1.36.3")
 FOREIGN = {"key": "team", "effect": "NoExecute", "timeAdded": "2026-01-01T00:00:00Z"}
+ROLE = "node-role.kubernetes.io/edge"
+WITH_ROLE = replace(START, worker_labels=((ROLE, ""),))
 
 
 def marked(*taints, **labels):
@@ -194,6 +196,60 @@ async def test_next_node_keeps_its_pods_if_kubernetes_rejects_the_taint(deployed
         assert "ApplyConfiguration w2" not in deployed.memory.changes
     del deployed.memory.kubernetes.patch_node
     assert (await deployed.up(commit)).is_success and len(taints(deployed)) == len(taints(deployed, "w2")) == 1
+
+
+def set_label(stack, name, key, value):
+    stack.memory.kubernetes.patch_node(name, {"metadata": {"labels": {key: value}}})
+
+
+async def test_role_label_follows_the_files_without_a_drain_or_a_reboot(deployed, plan):
+    foreign = {"node-role.kubernetes.io/own": ""}
+    set_label(deployed, "w1", *foreign, "")
+    for own in ({ROLE: ""}, {ROLE: "b"}, {}):
+        files = plan(replace(START, worker_labels=tuple(own.items())))
+        outcome = await deployed.up(files)
+        assert outcome.is_success and list(outcome.plan.steps) == ["w1", "w2"], outcome.summary
+        assert (labels(deployed), labels(deployed, "w2")) == (foreign | own, own)
+        assert ROLE not in labels(deployed, "cp1") and not (await deployed.up(files)).plan.steps
+    assert {change.split()[0] for change in deployed.memory.changes} == {"ApplyConfiguration", "annotate"}
+
+
+async def test_new_node_gets_its_role_label_and_a_held_node_does_not(deployed, plan):
+    assert (await deployed.up(plan(replace(WITH_ROLE, nodes=NODES, held=("w2",))))).is_success
+    assert [ROLE in labels(deployed, name) for name in NODES] == [False, True, False, True]
+
+
+async def test_deleted_role_label_is_drift(deployed, plan):
+    await deployed.up(plan(WITH_ROLE))
+    set_label(deployed, "w2", ROLE, None)
+    assert status(deployed, plan(WITH_ROLE)) == {"w2": f"set the label {ROLE}"}
+    assert (await deployed.up(plan(WITH_ROLE))).is_success and labels(deployed, "w2") == {ROLE: ""}
+
+
+@pytest.mark.parametrize("held", [(), ("w2",)])
+async def test_role_label_that_a_deleted_resource_removes_comes_back(deployed, plan, monkeypatch, held):
+    async def delete(_):
+        for name in ("w1", "w2"):
+            set_label(deployed, name, ROLE, None)
+
+    await deployed.up(plan(WITH_ROLE))
+    monkeypatch.setattr("tests.components.rollout.memory_updates._Update._delete", delete)
+    assert (await deployed.up(plan(replace(WITH_ROLE, held=held)))).is_success
+    assert (ROLE in labels(deployed), ROLE in labels(deployed, "w2")) == (True, not held)
+
+
+async def test_end_of_an_update_leaves_drift_that_its_plan_has_left_out(deployed, plan, monkeypatch):
+    await deployed.up(plan(WITH_ROLE))
+    set_label(deployed, "w1", ROLE, None)
+    monkeypatch.setattr("tests.components.rollout.memory_updates.find_drift", lambda *args: find_drift(*args[:3], ()))
+    assert (await deployed.up(plan(WITH_ROLE))).is_success and labels(deployed) == {}
+
+
+async def test_patch_cannot_make_a_worker_pass_for_a_control_plane(deployed, plan):
+    annotations = {f"node-role.talos-stacks.dev/{name}": "" for name in ("control-plane", "master", "edge")}
+    patch = json.dumps({"machine": {"nodeAnnotations": annotations}})
+    assert (await deployed.up(plan(replace(START, patches=(("worker", patch),))))).is_success
+    assert labels(deployed) == {ROLE: ""}
 
 
 def _ignoring_taints(patch_node):

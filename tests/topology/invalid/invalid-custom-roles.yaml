@@ -1,7 +1,7 @@
-# roles.gpu.labels: has node-role.kubernetes.io/gpu, which Kubernetes does not allow a worker to set on itself; use your own prefix
 # roles.gpu.nodes.memory: little is a string, not an integer; use digits only, without quotes
 # roles.gpu.nodes.core: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, customLinks, retire, hold, replaces, diskEncryption, data, cores, memory, diskSize, vmId, host, bios, cpu, scsiController, pci, volumes, mac, networkDevices, datastore, bridge, vlan, diskCache, onBoot, smbiosSerial, ephemeral, adopt, tpm
-# roles.system: system is a built-in role; set only nodes and workersAtOnce, or use another name
+# roles.system: system is a built-in role; set only labels, nodes and workersAtOnce, or use another name
+# roles.gpu.labels: has kubernetes.io/gpu, which Kubernetes does not allow a worker to set on itself; use node-role.kubernetes.io/ or your own prefix
 config:
   talos-stacks:cluster:
     name: demo
@@ -10,7 +10,7 @@ config:
     images: {default: {extensions: [siderolabs/qemu-guest-agent]}}
     platform: {kind: proxmox, endpoint: "https://pve.example.internal:8006", host: pve, datastore: local-lvm}
     roles:
-      gpu: {labels: {node-role.kubernetes.io/gpu: ""}, nodes: {core: 4, memory: little}}
+      gpu: {labels: {kubernetes.io/gpu: ""}, nodes: {core: 4, memory: little}}
       system: {machineType: controlplane}
     nodes:
     - {name: cp-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192}
