@@ -14,6 +14,9 @@ from talos_stacks.topology import Node, Topology
 
 from .inputs.cluster_args import TopologyInput, to_mapping
 from .inputs.plan import default_config, render_patches
+from .outputs.running_version import warn_of_other_version
+from .runtime.registry import current_program
+from .state.previous import StateReader
 
 
 @dataclass(frozen=True)
@@ -40,15 +43,27 @@ class MachineConfigArgs:
 
 
 class MachineConfig(pulumi.ComponentResource):
-    """A node's base config with its patches applied. This component has no child resources (ADR 55)."""
+    """A node's base config with its patches applied. This component has no child resources (ADR 55).
+
+    A config upgrades no node, so each later update warns if the node runs another Talos version.
+    """
 
     text: pulumi.Output[str]
     """The final machine config, as a secret. It is unknown in a preview until the machine secrets exist."""
 
     def __init__(self, name: str, args: MachineConfigArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__(tokens.MACHINE_CONFIG, name, None, opts)
+        state = StateReader()
+        reader = pulumi.ResourceOptions(state_migrations=[state.read])
+        super().__init__(tokens.MACHINE_CONFIG, name, None, pulumi.ResourceOptions.merge(opts, reader))
+
+        async def check_version(text: str) -> str:
+            await self.urn.future()  # Pulumi has passed in the state by then.
+            if state.resources and not current_program().cluster_name and (bundle := await args.bundle.future()):
+                await warn_of_other_version(args.topology, args.node, bundle)
+            return text
+
         # register_outputs is skipped, because each call makes Pulumi write the whole state.
-        self.text = config_text(args)
+        self.text = config_text(args).apply(check_version)
 
 
 def config_text(args: MachineConfigArgs) -> pulumi.Output[str]:

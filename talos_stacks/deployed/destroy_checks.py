@@ -26,6 +26,7 @@ from talos_stacks.pulumi_cli.provider_credentials.platform_access import find_ac
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage, stale_vms
+from talos_stacks.pulumi_state.own_program import destroyed_machines
 from talos_stacks.pulumi_state.release import stored_releases
 from talos_stacks.topology import Topology
 
@@ -187,7 +188,8 @@ def describe_way_out(stack: PulumiStack) -> str:
 
 def is_bare_metal(topology: Topology | None, resources: StateIndex) -> bool:
     """Return whether only a reset ends the nodes, because a destroy deletes no machines."""
-    if resources.machines:
+    own_machines = destroyed_machines(resources)
+    if resources.machines or (own_machines and own_machines.keys() >= resources.recorded(tokens.MEMBERSHIP).keys()):
         return False
     is_deployed_so = resources.only(tokens.BARE_METAL_PLATFORM) is not None
     return is_deployed_so or topology is None or topology.platform.kind == "bare-metal"

@@ -8,7 +8,7 @@ pkg/resource/deploy/step_generator.go). Deleting a node's machine always include
 import asyncio
 import contextlib
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -26,8 +26,10 @@ from talos_stacks.pulumi_cli.ports import port_forwards
 from talos_stacks.pulumi_cli.ports.gateway import PortForwardError
 from talos_stacks.pulumi_cli.ports.port_keeper import PortKeeper
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, parse_json
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.host_outage import marked_vms
+from talos_stacks.pulumi_state.own_program import cluster_urns
+from talos_stacks.pulumi_state.program_topology import stored_topology
 from talos_stacks.topology import Topology, load
 
 _WITHOUT_TOPOLOGY = (
@@ -143,19 +145,19 @@ def _require_unprotected(resources: StateIndex, *, skips_protected: bool) -> Non
         )
 
 
-def _cluster_and_dependents(resources: Iterable[StateResource]) -> set[str]:
+def _cluster_and_dependents(resources: StateIndex) -> set[str]:
     """Return the URNs whose exclusion keeps a part of the cluster. A state lists a resource after its dependencies."""
-    urns: set[str] = set()
+    urns = cluster_urns(resources)
     for item in resources:
         needed = (item.parent, item.provider.rpartition("::")[0], *item.dependencies, *item.input_sources)
-        if item.is_within(tokens.CLUSTER) or not urns.isdisjoint((*needed, *item.replace_with, item.deleted_with)):
+        if not urns.isdisjoint((*needed, *item.replace_with, item.deleted_with)):
             urns.add(item.urn)
     return urns
 
 
 def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
     stack = engine.stack
-    cluster = port_forwards.configured_cluster(stack)
+    cluster = stored_topology(resources.cluster) or port_forwards.configured_cluster(stack)
     topology = load(cluster, stack=stack.short_name) if cluster is not None else None
     warnings = [] if topology else [_WITHOUT_TOPOLOGY]
     destroy_checks.reject_migration(topology)

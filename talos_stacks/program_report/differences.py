@@ -87,3 +87,5 @@ class Differences:
     """The same for the nodes on which a Talos upgrade in this update gives a value another effect."""
     moving_back: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The current and the desired address of each node that an unfinished update has moved."""
+    has_configs: bool = True
+    """False if the preview does not know the configs, so that only Pulumi's steps say which of them may change."""

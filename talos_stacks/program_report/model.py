@@ -8,7 +8,7 @@ from talos_stacks.program_report.machines import MachineChange
 from talos_stacks.pulumi_state.host_outage import HostOutage
 from talos_stacks.pulumi_state.vm_migrations import VmMigration
 
-VERSION = 6
+VERSION = 7
 """A release that changes any class in the report increments this. A command rejects any other version."""
 
 
@@ -87,7 +87,7 @@ class ProgramReport:
     """Why the platform would not delete the machines. None unless the program has checked all of them."""
     found: FoundWork = field(default_factory=FoundWork)
     differences: Differences | None = None
-    """None in an update, in a stack without configured nodes, and if a preview does not know a config."""
+    """None in an update. With the stack file's topology, also before the first config and while one is unknown."""
     growing: Sequence[str] = ()
     """The nodes that need a reboot to fill a larger disk."""
     rejoining_first: Sequence[str] = ()

@@ -10,6 +10,11 @@ _SHIPPED = (PACKAGE / "cli/commands/new/project" / _PROGRAM, DATA / _PROGRAM)
 """That of a new project, and that of a checkout."""
 
 
+def has_own_program(folder: Path) -> bool:
+    """Return whether a project may run a program that the user has written, which can be an inline one."""
+    return any(folder.glob("*.py")) and not is_standard_program(folder)
+
+
 def is_standard_program(path: Path) -> bool:
     """Return whether the program in a file or a folder deploys the stack files and nothing else."""
     own = path / _PROGRAM if path.is_dir() else path

@@ -14,6 +14,12 @@ Output, and its shared settings are merged.
 """
 
 
+def has_stored_topology(state: StateIndex) -> bool:
+    """Return whether a state has such a topology. Its secrets may be encrypted."""
+    secrets = state.only(tokens.MACHINE_SECRETS)
+    return secrets is not None and bool(secrets.outputs.get(TOPOLOGY))
+
+
 def stored_topology(state: StateIndex) -> dict[str, Any] | None:
     """Return the topology in a decrypted state, or None if the last update took its topology from the stack file."""
     text = state.outputs(tokens.MACHINE_SECRETS).get(TOPOLOGY)

@@ -120,6 +120,7 @@ def test_invalid_cluster_is_rejected_because_its_machines_cannot_be_checked(proj
 
 def test_cluster_that_another_program_completes_is_created(project):
     (project.folder / "Pulumi.yaml").write_text("name: own\nruntime: python\n")
+    (project.folder / "__main__.py").write_text("import my_cluster\n")
     project.write("new", INVALID)
     project.assert_created()
 

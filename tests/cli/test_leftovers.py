@@ -28,7 +28,7 @@ VOLUMES = [{"spec": {"csi": CSI, "claimRef": {"namespace": "shop", "name": "data
 @pytest.fixture
 def confirmation(monkeypatch, capsys):
     def run(stack, *responses):
-        monkeypatch.setattr(destroy, "selected_stack", lambda _: stackfile.read(stack, ROOT))
+        monkeypatch.setattr(destroy, "deployed_stack", lambda _: stackfile.read(stack, ROOT))
         vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
         monkeypatch.setattr(destroy.destroy_checks, "_require_deletable", lambda *_: HostOutage())

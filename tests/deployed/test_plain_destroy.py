@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import json
 import os
 from unittest.mock import AsyncMock, Mock
 
@@ -22,7 +23,9 @@ from talos_stacks.pulumi_cli.ports.gateway import PortForwardError
 from talos_stacks.pulumi_cli.ports.port_keeper import PortKeeper
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.pulumi_state.program_topology import TOPOLOGY
 from tests.cli.memory_pulumi import memory_pulumi
+from tests.cli.states import secret
 from tests.deployed import proxmox_host
 from tests.deployed.entries import behind_gateway, configured, membership, migrating, resource
 from tests.deployed.proxmox_host import ProxmoxHost, platform
@@ -178,6 +181,12 @@ def test_state_that_cannot_be_decrypted_stops_the_destroy(check, pulumi):
 def test_config_that_is_invalid_or_has_kubeadm_nodes_stops_the_destroy(check, cluster, fact):
     with pytest.raises(OperationError, match=fact):
         check(cluster=cluster)
+
+
+def test_topology_that_the_program_has_stored_wins_over_the_config(check):
+    stored = resource(tokens.MACHINE_SECRETS, "machine-secrets", outputs={TOPOLOGY: secret(json.dumps(migrating()))})
+    with pytest.raises(OperationError, match="kubeadm"):
+        check("", stored, cluster=small_cluster("bare-metal"))
 
 
 def test_checks_that_cannot_run_are_warnings(check, pulumi, host):

@@ -12,6 +12,7 @@ from pathlib import Path
 from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
+from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
@@ -20,7 +21,6 @@ from talos_stacks.cli.options import (
     add_node_option,
     add_output_option,
     add_stack_option,
-    selected_stack,
 )
 from talos_stacks.cli.output.terminal import print_progress, print_unmasked
 from talos_stacks.machinery import talosconfig
@@ -81,7 +81,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Sign the certificate, log it, and only then hand it out."""
-    stack = selected_stack(options)
+    stack = deployed_stack(options)
     topology = load_topology(stack)
     nodes = _addresses(topology, options.node)
     account = _user_name()

@@ -24,10 +24,10 @@ from talos_stacks.cli.project.config_size import check_config_size
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
 from talos_stacks.cli.project.keys import exposed_secrets, key_errors, key_warnings, missing_secrets
 from talos_stacks.cli.project.stack_order import check_stack_order
-from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.cli.project.stackfile import IN_PROGRAM, StackFile, read
 from talos_stacks.cli.project.workflows import unguarded_workflows
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
-from talos_stacks.findings import Finding, format_path, join_names, plural
+from talos_stacks.findings import Finding, Location, format_path, join_names, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.new_findings import by_node, finding_key, split_findings
@@ -195,6 +195,8 @@ def check_stack(
     ``is_known`` says whether the deployed cluster has a finding that blocks only if it is new.
     """
     findings, foundation_warnings = foundation_findings(file)
+    if not file.has_cluster and "foundation" not in file.config:
+        raise StackFileError(file.path.name, None, f"has no key {stackfile.CLUSTER} to check", IN_PROGRAM)
     if not file.has_cluster:
         new, remaining = split_findings(exposed_secrets(file, None), is_known)
         remaining += (*key_warnings(file, None), *foundation_warnings)
@@ -203,7 +205,8 @@ def check_stack(
     validation = validate_stack(file.config["cluster"], file.folder, secrets, stack=file.name)
     plan, findings = validation.plan, (*findings, *validation.errors)
     if plan is None:
-        return _finish_result(file, None, (), findings)
+        hints = [Finding(Location(), "only the stack file was checked", IN_PROGRAM)] if file.has_own_program else []
+        return _finish_result(file, None, hints, findings)
     missing = tuple(missing_secrets(file, plan))
     new, remaining = split_findings((*validation.warnings, *exposed_secrets(file, plan)), is_known)
     warnings = (

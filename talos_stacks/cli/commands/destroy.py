@@ -17,9 +17,10 @@ from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
+from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, printable
@@ -38,6 +39,7 @@ from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_cli.provider_credentials.credentials import store_credentials
 from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.own_program import destroyed_machines
 from talos_stacks.topology import Topology
 
 _ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
@@ -80,12 +82,12 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Unprotect everything but a foundation's database and buckets, then run an intended `pulumi destroy`."""
     with pulumi.as_cli_error():
-        _destroy(selected_stack(options), options)
+        _destroy(deployed_stack(options), options)
     return 0
 
 
 def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
-    topology = load_topology(stack) if stack.has_cluster else None
+    topology = _load_topology(stack)
     destroy_checks.reject_migration(topology)
     ask_for_passphrase(stack.name, stack.folder)
     _recover_abandoned_run(stack, options)
@@ -133,6 +135,16 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         **resets.environment,
     }
     _run_pulumi(stack, _first_targets(topology, resources), environment, verbose=options.verbose)
+
+
+def _load_topology(stack: StackFile) -> Topology | None:
+    """The file may have only a part of a program's topology, and a destroy deletes the stored one after the nodes."""
+    try:
+        return load_topology(stack) if stack.has_cluster else None
+    except CliError:
+        if stack.exported is None or StateIndex(stack.exported).recorded(tokens.MEMBERSHIP):
+            raise
+        return None
 
 
 def _run_pulumi(
@@ -189,15 +201,18 @@ def _describe_effects(stack: StackFile, resources: StateIndex, deployed: Deploye
     """Describe what is in the state, which is what Pulumi deletes, whatever the stack file says."""
     erased: list[str] = []
     kept: list[str] = []
+    machines = destroyed_machines(resources)
     for name in sorted({*deployed.locations, *deployed.machines}):
         label = f"{name} ({deployed.locations[name]})" if name in deployed.locations else name
-        if name in deployed.unclaimed and name not in deployed.machines:
+        if name in deployed.unclaimed and name not in {*deployed.machines, *machines}:
             kept.append(label)
         else:
             erased.append(label)
     if cluster := resources.only(tokens.CLUSTER):
         nodes = f", with all data on its nodes: {', '.join(erased)}" if erased else "; it has no machine to erase"
         yield f"{deployed.cluster_name or cluster.name} will be destroyed{nodes}"
+    if machines:
+        yield f"these machines are deleted: {', '.join(f'{item.kind} {item.name}' for item in machines.values())}"
     if kept:
         yield f"these machines are left alone, because {stack.name} never configured them: {', '.join(kept)}"
     if resources.only(tokens.FOUNDATION):

@@ -16,6 +16,7 @@ from talos_stacks.cli.configs.secrets_file import SecretDifference, diff_secrets
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import keep_ports_open
+from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -27,7 +28,6 @@ from talos_stacks.cli.options import (
     add_stack_option,
     add_talosconfig_option,
     resolve_project,
-    selected_stack,
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
 from talos_stacks.cli.project import revisions
@@ -174,7 +174,7 @@ def _compare_stacks(old: PreparedStack | None, new: PreparedStack | None) -> Ite
 
 
 def _compare_nodes(options: argparse.Namespace) -> Comparison:
-    stack = selected_stack(options)
+    stack = deployed_stack(options)
     stack_state = None if options.talosconfig else state.read(stack)
     prepared = prepare(stack, state=stack_state)
     use_routes(prepared.plan.topology)

@@ -9,8 +9,9 @@ from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.deployed import state
+from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.deployed.state import DeployedState
@@ -61,7 +62,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Read the state, and write all of the files or none."""
-    stack = selected_stack(options)
+    stack = deployed_stack(options)
     stack_state = state.read(stack)
     if stack_state.rotating:
         raise CliError(

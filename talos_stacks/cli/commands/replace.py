@@ -8,6 +8,7 @@ from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.deployed import pulumi
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
+from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.deployed.replacements import ReplacementMarker, urns_to_replace
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
@@ -15,7 +16,8 @@ from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.internal_variables import WITHOUT_ETCD
-from talos_stacks.pulumi_state import DeployedCluster, StateIndex
+from talos_stacks.pulumi_state import DeployedCluster, StateIndex, tokens
+from talos_stacks.pulumi_state.own_program import lacks_cluster
 
 _ABOUT = """Erase a node's machine, including its local data, and give the node a new one with the same name and
 address. Like `up`, this shows the plan and asks for confirmation. All other pending changes are applied in the same
@@ -75,6 +77,8 @@ def run(options: argparse.Namespace) -> int:
 
 def _require_in_state(stack: StackFile, state: StateIndex, node: str) -> None:
     names = sorted(state.replacement_urns())
+    if stack.has_own_program and lacks_cluster(state) and state.recorded(tokens.CONFIGURATION_APPLY):
+        raise CliError(f"the program of {stack.name} has no Cluster, so no update can drain and replace {node}")
     if node not in names:
         hint = f"available nodes: {', '.join(names)}" if names else f"run `talos-stacks up --stack {stack.name}` first"
         raise CliError(f"node {node} is not in the state of {stack.name}; {hint}")
@@ -85,4 +89,5 @@ def _before_bootstrap(stack: StackFile, deployed: DeployedCluster) -> dict[str, 
     from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
     from talos_stacks.lifecycle.node.blank_machines import blank_machines
 
-    return {WITHOUT_ETCD: " ".join(blank_machines(load_topology(stack), deployed.applied_nodes))}
+    topology = load_topology(with_program_topology(stack))
+    return {WITHOUT_ETCD: " ".join(blank_machines(topology, deployed.applied_nodes))}

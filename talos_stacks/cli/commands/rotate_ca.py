@@ -10,13 +10,17 @@ from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.labs import pulumi_config_file, resume_command
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.deployed.program_topology import deployed_stack
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deployed.pending import PendingChanges
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.own_program import lacks_cluster
 
 _ABOUT = """Revoke all talosconfigs or all kubeconfigs that a cluster's CA has signed, by rotating that CA. Nothing
 reboots. The command shows the plan and asks for confirmation.
@@ -50,9 +54,11 @@ def run(options: argparse.Namespace) -> int:
 
 def rotate(options: argparse.Namespace, kind: str) -> int:
     """Increment a rotation counter, unless a rotation is still pending, and update the stack. Return the exit code."""
-    stack = selected_stack(options)
+    stack = deployed_stack(options)
     topology = load_topology(stack)
     deployed = open_stack(stack, yes=options.yes, may_create=False)
+    if stack.has_own_program and lacks_cluster(deployed) and deployed.recorded(tokens.CONFIGURATION_APPLY):
+        raise CliError(f"the program of {stack.name} has no Cluster, so no update rotates its secrets; use talosctl")
     completed = state.completed_rotations(stack)
     pending = PendingChanges(topology, DeployedState(completed_rotations=completed))
     # If the update stops after the rotation itself, this command would begin another one.

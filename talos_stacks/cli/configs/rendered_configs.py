@@ -190,7 +190,7 @@ def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "Deploye
 
 
 def _stack_error(stack: StackFile, errors: Sequence[str]) -> CliError:
-    return CliError("\n".join([f"{stack.path.name}: {plural(len(errors), 'error')}", *errors]))
+    return CliError("\n".join([f"{stack.path.name}: {plural(len(errors), 'error')}", *errors, *stack.program_hints]))
 
 
 def _secret_errors(plan: Plan, state: "DeployedState") -> Iterator[str]:

@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from talos_stacks.cli.deployed import labs
 from talos_stacks.cli.errors import CliError
@@ -39,6 +39,9 @@ from talos_stacks.pulumi_cli.stack import (
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
 from talos_stacks.pulumi_cli.tools.settings import requires_pinned_pulumi
 from talos_stacks.pulumi_state import Resource
+
+if TYPE_CHECKING:
+    from talos_stacks.cli.project.stackfile import StackFile
 
 Resources = Sequence[Resource]
 _TIMEOUT_SECONDS = 300.0
@@ -176,12 +179,14 @@ def set_secret(stack: StackRef, key: str, value: str) -> None:
     _run(pulumi_executable(), stack, "config", "set", "--secret", "--raw", f"{PROJECT}:{key}", stdin=value)
 
 
-def set_value(stack: StackRef, path: str, value: int | str) -> None:
+def set_value(stack: "StackFile", path: str, value: int | str) -> None:
     """Set a value in a stack's topology. ``path`` is relative to the ``cluster`` key."""
     from talos_stacks.cli.project.editing import save_value  # these are slow to import, and rarely needed
     from talos_stacks.cli.project.stackfile import LAB_COPIES_VARIABLE, read
     from talos_stacks.topology.stackfile import settings_files
 
+    if stack.is_stored:
+        raise CliError(f"the program holds the topology, so set {path} to {value} there, and run `talos-stacks up`")
     # Pulumi does not know the inherited values, except in the lab's copy of the file.
     if len(settings_files(stack.name, stack.folder)) > 1 and not os.environ.get(LAB_COPIES_VARIABLE):
         save_value(read(stack.name, stack.folder), parse_path(path), value)

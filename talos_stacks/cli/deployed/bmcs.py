@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import did_you_mean
@@ -34,7 +35,9 @@ def power_cycle_environment(stack: StackFile, names: Sequence[str]) -> dict[str,
     from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
     from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
-    known = [node.name for node in load_topology(stack).nodes if bmc_of(node)]
+    known = [
+        node.name for node in load_topology(with_program_topology(stack, export_if_possible)).nodes if bmc_of(node)
+    ]
     problems = [
         f"--power-cycle: {stack.name} has no node {name} with a bmc{did_you_mean(name, known)}"
         for name in names

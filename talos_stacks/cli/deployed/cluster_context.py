@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.node_ports import keep_ports_open
+from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
@@ -20,6 +20,7 @@ from talos_stacks.deployed.comparison import Aspect, Requirements, compare
 from talos_stacks.deployed.roster import desired_roster, recorded_roster
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.deployed.zones import with_machine_zones
+from talos_stacks.findings import join_names
 from talos_stacks.health.identity import find_proven, find_wrong_machines
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
@@ -119,7 +120,7 @@ def load_context(options: argparse.Namespace, requirements: Requirements | None 
 
     A gateway's ports to the nodes stay open until ``options.cleanup`` closes.
     """
-    stack = selected_stack(options)
+    stack = deployed_stack(options)
     topology = load_topology(stack)
     deployed: DeployedState | None
     if getattr(options, "talosconfig", None):
@@ -188,6 +189,12 @@ def _compare_with_state(context: ClusterContext, deployed: DeployedState) -> Clu
         has_moved = difference.aspect is Aspect.ADDRESS and difference.node in arrived
         if requirements.rejects(difference) and not has_moved:
             problems.append(difference.message)
+    if problems and context.stack.is_stored:
+        names = join_names(sorted({it.node for it in differences if requirements.rejects(it)}) or [topology.name])
+        raise CliError(
+            f"nothing was changed, because the last update has not finished its change of {names}; resume or revert it"
+            " with `talos-stacks up`"
+        )
     if problems:
         title = f"nothing was changed, because {context.stack.path.name} differs from what is deployed:"
         raise CliError("\n  ".join([title, *problems]))
@@ -238,7 +245,7 @@ def load_topology(stack: StackFile) -> Topology:
     try:
         topology = load(stack.cluster, stack=stack.name)
     except TopologyError as error:
-        raise CliError(stack.format_findings(error.findings)) from None
+        raise CliError("\n".join([stack.format_findings(error.findings), *stack.program_hints])) from None
     use_routes(topology)
     return topology
 

@@ -148,7 +148,7 @@ def stack_loss_lines(
 ) -> list[str]:
     """Return the ``loss_lines`` of an update. A failure does not stop the command."""
     try:
-        topology = load_topology(stack)
+        topology = load_topology(state.deployed_stack())
         deployed = state.decrypt()
         with reaching_nodes(stack, topology):
             context = ClusterContext.of(stack, topology, deployed)

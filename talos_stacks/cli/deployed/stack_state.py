@@ -9,6 +9,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.program_topology import has_stored_topology, stored_topology
 
 if TYPE_CHECKING:
     from talos_stacks.deployed.state import DeployedState
@@ -29,6 +30,16 @@ class StackState:
                 target = PulumiStack(pulumi_executable(), self._stack.name, self._stack.folder)
                 self._resources = StateIndex.of_deployment(target.deployment())
         return self._resources
+
+    def deployed_stack(self) -> StackFile:
+        """Return the stack with the topology that its program has stored, if any. Raises CliError.
+
+        That says where the nodes are. What the next update wants may differ.
+        """
+        if not (self._stack.has_own_program and has_stored_topology(self.resources().cluster)):
+            return self._stack
+        cluster = stored_topology((self.decrypt().resources or StateIndex()).cluster)
+        return self._stack.with_stored_cluster(cluster or {})
 
     def decrypt(self) -> "DeployedState":
         """Return the cluster with its secrets, which are masked from now on. Raises CliError."""

@@ -15,6 +15,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.pulumi_state.own_program import cluster_urns
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
 
@@ -28,7 +29,8 @@ def read(stack: StackFile) -> DeployedState:
     ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor() as executor:  # each Pulumi command is slow, so run both at once
         config = executor.submit(backend.secret_config, stack) if stack.may_have_secrets else None
-        return from_resources(stack, backend.decrypted_resources(stack), config.result() if config else {})
+        resources = stack.exported or backend.decrypted_resources(stack)
+        return from_resources(stack, resources, config.result() if config else {})
 
 
 def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState | None:
@@ -48,7 +50,7 @@ def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState
 
 def read_if_available(stack: StackFile) -> DeployedState | None:
     """Return the state of a complete cluster, or None if this computer cannot read one within seconds."""
-    resources = backend.decrypted_resources_if_available(stack)
+    resources = backend.decrypted_resources_if_available(stack) if stack.exported is None else stack.exported
     if not StateIndex(resources).cluster.only(tokens.KUBECONFIG):
         return None
     try:
@@ -106,8 +108,9 @@ def protected_urns(resources: StateIndex) -> list[str]:
     types: tuple[str, ...] = (tokens.SCALEWAY_REGISTRY, tokens.SCALEWAY_SECRET)
     if not any(item.type == tokens.SCALEWAY_DATABASE and item.is_within(tokens.FOUNDATION) for item in protected):
         types += (tokens.SCALEWAY_NETWORK_PREFIX,)
+    cluster = cluster_urns(resources)
     return [
         item.urn
         for item in protected
-        if item.is_within(tokens.CLUSTER) or (item.is_within(tokens.FOUNDATION) and item.type.startswith(types))
+        if item.urn in cluster or (item.is_within(tokens.FOUNDATION) and item.type.startswith(types))
     ]

@@ -4,6 +4,7 @@ import contextlib
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import run_async
+from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
@@ -43,6 +44,7 @@ def wait_for_unfinished_nodes(stack: StackFile) -> None:
     """
     deployed, topology = None, None
     with contextlib.suppress(CliError, TopologyError):  # the preview reports these
+        stack = with_program_topology(stack)
         topology = load(stack.cluster)
         deployed = state.read(stack)
     if deployed and topology:

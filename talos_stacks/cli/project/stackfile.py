@@ -4,10 +4,10 @@ Nothing is decrypted. Encrypted values are replaced with placeholders.
 """
 
 import os
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from talos_stacks import findings
 from talos_stacks.cli.errors import CliError
@@ -15,10 +15,14 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.project import PROJECT
+from talos_stacks.project.program import has_own_program
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
 from talos_stacks.topology.stackfile.origins import ValueOrigins
 from talos_stacks.topology.stackfile.values import is_encrypted
+
+IN_PROGRAM = "if the program holds the topology, make changes there, and check them with `talos-stacks preview`"
+"""The hint of a command that reads only the stack file."""
 
 
 @dataclass(frozen=True)
@@ -40,6 +44,17 @@ class StackFile(StackRef):
     """The shared file of each value that the cluster inherits."""
     emptied: tuple[Finding, ...] = ()
     """The warnings about keys without a value that remove an inherited one."""
+    has_own_program: bool = False
+    """Whether the project has another program than the standard one, so that the file may lack the topology."""
+    is_stored: bool = False
+    """Whether the cluster is the one that the program's last update has stored in the state, and not the file's."""
+    exported: Sequence[Mapping[str, Any]] | None = field(default=None, repr=False, compare=False)
+    """The decrypted state, if it was read in search of that cluster. This saves the command a second export."""
+
+    def with_stored_cluster(self, cluster: Mapping[str, Any]) -> Self:
+        """Return the stack with the program's topology in place of all that the file says about the cluster."""
+        config = {**self.config, "cluster": cluster}
+        return replace(self, config=config, misread_values=(), lines={}, inherited={}, is_stored=True)
 
     @property
     def origins(self) -> ValueOrigins:
@@ -48,7 +63,7 @@ class StackFile(StackRef):
 
     @property
     def has_cluster(self) -> bool:
-        """Whether the file defines a cluster. If not, it defines a foundation."""
+        """Whether the stack has a cluster. If not, it has a foundation, or only its program knows the cluster."""
         return "cluster" in self.config
 
     @property
@@ -56,9 +71,22 @@ class StackFile(StackRef):
         """The raw topology. Raises CliError if there is none, or if Pulumi would misread a value."""
         if self.misread_values:
             raise CliError(self.format_findings(self.misread_values))
-        if not self.has_cluster:
-            raise CliError(f"{self.path.name} has a foundation but no cluster; choose a stack with a cluster")
-        return self.config["cluster"]
+        if self.has_cluster:
+            return self.config["cluster"]
+        if "foundation" in self.config:
+            problem = "has a foundation but no cluster; choose a stack with a cluster"
+        else:
+            problem = "has no cluster"
+        raise CliError("\n".join([f"{self.path.name} {problem}", *self.program_hints]))
+
+    @property
+    def program_hints(self) -> list[str]:
+        """The lines that follow the errors in the file's cluster, because a program may complete or replace it."""
+        if self.is_stored or not self.has_own_program:
+            return []
+        if self.exported is None:
+            return [f"this command reads only the stack file; {IN_PROGRAM}"]
+        return ["if the program holds the topology, this command needs a `talos-stacks up` first, and the Pulumi state"]
 
     @property
     def patches(self) -> Path:
@@ -94,7 +122,8 @@ def read(name: str, folder: Path) -> StackFile:
     except stackfile.NoStackError as error:
         raise CliError(str(error)) from None
     parts = [key for key in PARTS if key in parsed.config]
-    if not parts:
+    is_own_program = has_own_program(folder)
+    if not parts and not is_own_program:
         raise stackfile.missing_cluster_error(parsed)
     for key in parts:
         if encrypted := next(_encrypted_paths(parsed.config[key], key), None):
@@ -115,6 +144,7 @@ def read(name: str, folder: Path) -> StackFile:
         _lab_config_keys(name),
         parsed.inherited,
         parsed.emptied,
+        is_own_program,
     )
 
 

@@ -16,6 +16,7 @@ from talos_stacks.pulumi_state.erasures import (
     is_foundation_data,
     storage_key,
 )
+from talos_stacks.pulumi_state.own_program import machine_owners
 
 _DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement", "read-replacement"})
 """The last three can be the last step of a replacement, such as with ``--show-replacement-steps``."""
@@ -53,6 +54,7 @@ def find_erasures(steps: Sequence[PreviewStep], state: StateIndex, report: Progr
             deleted.append(replace(step.resource, is_pending_replacement=False))
     deleted += [resource for resource in state if resource.is_superseded]  # a preview has no step for these
     erasures.update(_reset_machines(steps, state, report.outage.given_up))
+    erasures.update(_own_machines(deleted, state, addresses))
     for resource in filter(has_storage, deleted):
         if is_foundation_data(resource):
             description = f"foundation: {describe_foundation_data(resource)} is deleted"
@@ -95,6 +97,18 @@ def _reset_machines(steps: Sequence[PreviewStep], state: StateIndex, given_up: M
             action = "the machine had no config at the last refresh; if it has one now, it is reset"
         key = erasure_key(tokens.MEMBERSHIP, step.name, address)
         yield Erasure(step.name, f"{_label(step.name, address)}: {action}", key)
+
+
+def _own_machines(
+    deleted: Sequence[StateResource], state: StateIndex, addresses: Mapping[str, object]
+) -> Iterator[Erasure]:
+    """Only the machine's provider knows which disks go with it."""
+    owners = machine_owners(state)
+    for machine in deleted:
+        is_kept = machine.is_retained or machine.is_external or machine.is_pending_replacement
+        if (node := owners.get(machine.urn)) and not is_kept:
+            action = f"its machine, the {machine.kind} {machine.name} with the ID {machine.id}, is deleted"
+            yield Erasure(node, f"{_label(node, addresses.get(node))}: {action}", storage_key(machine))
 
 
 def _kubeadm_machines(steps: Sequence[PreviewStep]) -> Iterator[Erasure]:

@@ -24,6 +24,7 @@ from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
 from talos_stacks.cli.options import (
     Parsers,
     add_command,
@@ -98,7 +99,7 @@ def run(options: argparse.Namespace) -> int:
     names, name = stack_names(folder), named_stack(options)
     if not name and len(names) == 1:
         (name,) = names
-    stack = read(name, folder) if name else None
+    stack = with_program_topology(read(name, folder), export_if_possible) if name else None
     prepared = prepare(stack) if stack and stack.has_cluster else None
     subject = CheckTarget(folder, stack, prepared.plan.topology if prepared else None, prepared)
     if stack:

@@ -9,6 +9,7 @@ from typing import BinaryIO
 
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
+from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result
@@ -58,7 +59,7 @@ def read_identity(file: Path) -> str:
 
 def run(options: argparse.Namespace) -> int:
     """Verify the snapshot, then write it."""
-    stack = selected_stack(options)
+    stack = with_program_topology(selected_stack(options), export_if_possible)
     topology = load_topology(stack)
     storage = storage_for(topology, Path())
     if options.identity:

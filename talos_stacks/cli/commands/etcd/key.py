@@ -4,7 +4,8 @@ import argparse
 
 from talos_stacks.cli.deployed import backend, labs
 from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.deployed.program_topology import deployed_stack
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.project import is_simulated
@@ -38,7 +39,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the recipient of the newest key. Create the key first if there is none, or with --rotate."""
-    stack = selected_stack(options)
+    stack = deployed_stack(options)
     backup = load_topology(stack).backup if options.rotate else None
     recipients = backup.recipients if backup else ()
     identities_text = backend.secret_config(stack).get(SNAPSHOT_IDENTITY_KEY, "")

@@ -10,6 +10,7 @@ from talos_stacks.cli.commands.kubeconfig.merging import merge_kubeconfig
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
+from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result, print_unmasked
@@ -47,8 +48,8 @@ def run(options: argparse.Namespace) -> int:
     """Read the admin kubeconfig from the state, and merge it into the user's."""
     if options.out == "":
         raise CliError("--out is empty; name a file, or omit it for the default")
-    stack = selected_stack(options)
-    if not stack.has_cluster:
+    stack = deployed_stack(options)
+    if not (stack.has_cluster or stack.has_own_program):
         raise CliError(f"stack {stack.name} has no cluster, so it has no kubeconfig; name another one with --stack")
     admin = state.read(stack).admin_kubeconfig
     if not admin:

@@ -20,9 +20,11 @@ from talos_stacks.program_report.differences import ChangedValue, ConfigChange, 
 from talos_stacks.pulumi_cli.erasure.erasures import find_erasures
 from talos_stacks.pulumi_cli.flags import RUN_PROGRAM, flag_names
 from talos_stacks.pulumi_cli.saved_plans.saved_erasures import plan_file, read_erasures
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state import tokens, urn_type
 from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview
-from talos_stacks.topology import TopologyError, load
+from talos_stacks.pulumi_state.own_program import lacks_cluster
+from talos_stacks.pulumi_state.program_topology import has_stored_topology
+from talos_stacks.topology import Topology, TopologyError, load
 
 _NODES_NOT_READ = (
     "the nodes were not read, and a new config reverts edits made with talosctl; `up` and `preview --refresh` list them"
@@ -57,19 +59,18 @@ def preview_stack(stack: StackFile, *, refresh: bool, has_plan: bool = False) ->
 def _has_missed_something(stack: StackFile, digest: PulumiPreview) -> bool:
     """Return whether the refresh could not read something other than a held node. The state may lack a new hold."""
     missed = set(digest.report.unrefreshed).difference(digest.outage.held)
-    if missed and stack.has_cluster:
-        missed -= {node.name for node in load(stack.cluster).held}
+    if missed and digest.report.differences:
+        missed.difference_update(digest.report.differences.cluster.held)
+    if missed and (topology := _valid_topology(stack)):
+        missed -= {node.name for node in topology.held}
     return bool(missed)
 
 
 def _open_ports(stack: StackFile, state: StackState) -> AbstractContextManager[None]:
     from talos_stacks.cli.deployed.node_ports import has_closed_ports, reaching_nodes  # slow to import
 
-    try:
-        topology = load(stack.cluster)
-    except (CliError, TopologyError):  # It is a foundation, or the preview reports the errors.
-        return nullcontext()
-    if has_closed_ports(topology) and state.decrypt_if_possible():
+    topology = _valid_topology(stack)
+    if topology and has_closed_ports(topology) and state.decrypt_if_possible():
         return reaching_nodes(stack, topology)
     return nullcontext()
 
@@ -99,12 +100,16 @@ def summarize(
     ``query_reapplied`` adds only the edits that the update overwrites, and the nodes that it would wait for in vain.
     Raises CliError if the stack is invalid.
     """
-    summary = Preview.of(stack.name, digest)
+    is_plain = not digest.errors and _lacks_cluster(stack, digest, state)
+    summary = (Preview.without_cluster if is_plain else Preview.of)(stack.name, digest)
     if summary.errors or summary.warnings or summary.notes:
         state.decrypt_if_possible()  # A provider may have quoted a secret.
-    if summary.errors:
+    if summary.errors or is_plain:
         return summary
     differences = _reported_differences(digest)
+    updated = {step.name for step in digest.steps if StepKind.CONFIG in step_kinds(step)}
+    if differences is None and not _has_next_topology(stack, state):
+        return _with_unknown_configs(replace(summary, reapplied=frozenset(updated)))
     if differences is None:
         from talos_stacks.cli.commands.preview.unreported import compare_with_state, compare_without_state  # slow
 
@@ -114,7 +119,6 @@ def summarize(
             return replace(summary, rollout=plan_of(digest, cluster)) if cluster else summary
         differences = compare_with_state(stack, digest, deployed)
 
-    updated = {step.name for step in digest.steps if StepKind.CONFIG in step_kinds(step)}
     planned = [name for name in differences.values if name in updated or not digest.is_partial]
     moving_back = {name: (old, new) for name, (old, new) in differences.moving_back.items()}
     summary = replace(
@@ -132,7 +136,37 @@ def summarize(
     for name in differences.values_with_upgrade.keys() & rollout.nodes_with(StepKind.UPGRADE):
         values[name] = differences.values_with_upgrade[name]
     changed = {name: [_value_change(stack, value) for value in values[name]] for name in planned}
-    return replace(summary, changed=merge_value_changes(changed), rollout=rollout)
+    summary = replace(summary, changed=merge_value_changes(changed), rollout=rollout)
+    return summary if differences.has_configs else _with_unknown_configs(summary)
+
+
+def _lacks_cluster(stack: StackFile, digest: PulumiPreview, state: StackState) -> bool:
+    """Return whether the user's program has no ``Cluster``, neither before the update nor after it."""
+    if not stack.has_own_program or any(urn_type(step.urn) == tokens.CLUSTER for step in digest.steps):
+        return False
+    return lacks_cluster(state.resources())
+
+
+def _has_next_topology(stack: StackFile, state: StackState) -> bool:
+    """Return whether the stack file says what the update wants. A stored topology is that of the last update."""
+    if not stack.has_own_program:
+        return True
+    return not has_stored_topology(state.resources().cluster) and _valid_topology(stack) is not None
+
+
+def _valid_topology(stack: StackFile) -> Topology | None:
+    try:
+        return load(stack.cluster)
+    except (CliError, TopologyError):  # It is a foundation, or the program completes it, or the preview has errors.
+        return None
+
+
+def _with_unknown_configs(summary: Preview) -> Preview:
+    """Show that each config which Pulumi sends again may change."""
+    if not summary.reapplied:
+        return summary
+    text = "~ the new config is known only in the update, and may need a reboot"
+    return replace(summary, changed=(ValueChange("", text, Impact.UNKNOWN, "", tuple(sorted(summary.reapplied))),))
 
 
 def _reported_differences(digest: PulumiPreview) -> Differences | None:
@@ -152,10 +186,22 @@ def _ask_nodes(
     from talos_stacks.cli.commands.preview import node_queries  # slow to import
 
     edited: Mapping[str, ConfigChange | None] = {}
+    stack = state.deployed_stack()
+    if stack.has_own_program and not (
+        _valid_topology(stack) and state.resources().recorded(tokens.CONFIGURATION_APPLY)
+    ):
+        return summary, edited  # No update has stored where the nodes are.
     if not (for_all or node_queries.can_query_before_update(stack)):
         return summary, edited
     if for_all or for_configs:
-        queried = node_queries.query_configs(stack, digest, summary, state, with_all_edits=for_all)
+        try:
+            queried = node_queries.query_configs(stack, digest, summary, state, with_all_edits=for_all)
+        except CliError as error:
+            if not stack.is_stored:
+                raise
+            # A new patch may fit only the program's next topology, and must not block that update.
+            warning = f"edits on the nodes cannot be listed, and a new config reverts them: {error}"
+            return replace(summary, warnings=(*summary.warnings, warning), is_incomplete=True), edited
         summary, edited = queried.summary, queried.edited
     if for_all or for_takeovers:
         takeovers = node_queries.query_takeovers(state.decrypt(), with_built_in=for_all)

@@ -49,7 +49,12 @@ def query_configs(
     stack: StackFile, digest: PulumiPreview, summary: Preview, stored: StackState, *, with_all_edits: bool
 ) -> QueriedNodes:
     """Fetch the running configs. Only ``with_all_edits`` lists edits that the update leaves alone. Raises CliError."""
-    topology = load_topology(stack).holding(digest.outage.held)
+    topology, reported = load_topology(stack), digest.report.differences
+    if stack.is_stored and reported:  # This update may begin or end a hold.
+        topology = topology.ignoring_holds().holding(
+            it.name for it in topology.nodes if it.name in reported.cluster.held
+        )
+    topology = topology.holding(digest.outage.held)
     state = as_found_by_program(stack, stored.decrypt(), digest)
     given_up = digest.outage.given_up
     running = [
@@ -69,8 +74,11 @@ def query_configs(
     for answer in answers:
         name = answer.node.name
         if name in summary.reapplied and answer.text and answer.text != state.configurations[name]:
-            desired = NodeState(config=prepared().final(answer.node))
-            edited[name] = compare_configs(name, NodeState(config=answer.text), desired, topology)
+            if stack.is_stored and reported and (change := reported.cluster.nodes[name].config) and change.reboots:
+                continue
+            # Only its program knows the next config of a stored topology. The edit is reverted in any case.
+            desired = state.configurations[name] if stack.is_stored else prepared().final(answer.node)
+            edited[name] = compare_configs(name, NodeState(config=answer.text), NodeState(config=desired), topology)
     summary = _with_manual_edits(replace(summary, unreachable_removals=dead), prepared, state, compared)
     return QueriedNodes(summary, edited)
 

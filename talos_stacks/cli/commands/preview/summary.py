@@ -19,6 +19,7 @@ _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
 _MEMBERSHIP, _BOOTSTRAP_MANIFESTS = "Membership", "BootstrapManifests"
 _KUBECONFIG = "Kubeconfig"
 _FIRST_UPDATE = "the first update or a destroy has not finished; `up` waits for healthy nodes, and gets the kubeconfig"
+_NO_ROLLOUT = "the program has no Cluster, so its configs are applied without a drain, a health gate or a rollout order"
 
 
 @dataclass(frozen=True)
@@ -113,6 +114,13 @@ class Preview:
                 if step.kind == _MEMBERSHIP and step.op == "update"
             },
         )
+
+    @classmethod
+    def without_cluster(cls, stack: str, digest: PulumiPreview) -> Self:
+        """Create the preview of a program without a ``Cluster``. Its steps do nothing beyond what they say."""
+        steps = tuple(step for step in digest.steps if step.package not in ("pulumi", tokens.COMPONENT_PACKAGE))
+        notes = (*digest.notes, _NO_ROLLOUT) if any(step.kind == _APPLY for step in steps) else digest.notes
+        return cls(stack, digest.errors, digest.warnings, resources=steps, notes=notes, report=digest.report)
 
     def edits(self, *, overwritten: bool) -> list[ValueChange]:
         """Return the manual edits that the update overwrites, or those that it leaves alone."""

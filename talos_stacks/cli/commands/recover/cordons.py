@@ -4,7 +4,6 @@ import argparse
 from contextlib import ExitStack
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.pulumi_cli.organization import StackName, use_organization
 from talos_stacks.pulumi_cli.stack import PulumiStack
@@ -19,6 +18,7 @@ def uncordon(target: PulumiStack) -> list[str]:
     from talos_stacks.cli.deployed.cluster_context import load_context, load_topology, run_async  # slow to import
     from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
     from talos_stacks.cli.deployed.outages import CommandLock
+    from talos_stacks.cli.deployed.program_topology import deployed_stack
     from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
     from talos_stacks.topology.stackfile import StackFileError
 
@@ -26,7 +26,7 @@ def uncordon(target: PulumiStack) -> list[str]:
     try:
         with use_organization(StackName.parse(target.name).organization), ExitStack() as cleanup:
             options = argparse.Namespace(stack=target.short_name, project=target.folder, cleanup=cleanup)
-            if not deployed.is_bootstrapped and load_topology(selected_stack(options)).migration is None:
+            if not deployed.is_bootstrapped and load_topology(deployed_stack(options)).migration is None:
                 return []  # Only a migration drains nodes in a stack's first update.
             context = load_context(options)
             addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}

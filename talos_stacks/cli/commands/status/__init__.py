@@ -101,8 +101,11 @@ def run(options: argparse.Namespace) -> int:
     with ThreadPoolExecutor() as executor:
         resources = None if options.talosconfig else executor.submit(backend.decrypted_resources, stack)
         from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state
+        from talos_stacks.cli.deployed.program_topology import deployed_stack, with_program_topology
 
-        return show(options, selected_stack(options), resources)
+        if resources is None:
+            return show(options, deployed_stack(options), None)
+        return show(options, with_program_topology(selected_stack(options), lambda _: resources.result()), resources)
 
 
 def _run_all(options: argparse.Namespace) -> int:

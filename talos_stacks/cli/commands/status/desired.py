@@ -27,6 +27,7 @@ from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.own_program import lacks_cluster
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"
@@ -45,15 +46,29 @@ class DesiredState:
     error_summary: str = ""
     resources: StateIndex | None = field(default=None, repr=False)
     """The decrypted Pulumi state, or None if the credentials come from a talosconfig."""
+    is_stored: bool = False
+    """Whether the topology is the one that the program's last update has stored."""
+    lacks_cluster: bool = False
+    """Whether the program configures the nodes without a ``Cluster``."""
 
     @classmethod
     def of(cls, context: ClusterContext, unchecked: Plan, errors: tuple[Finding, ...]) -> "DesiredState":
         """Render the machine configs. ``unchecked`` is the unvalidated plan, and ``errors`` its rendering errors."""
         topology = _with_retiring(context.topology, context.state.configurations if context.state else ())
+        stack, state = context.stack, context.state
+        is_plain = bool(stack.exported) and lacks_cluster(StateIndex(stack.exported or ()))
+        if stack.is_stored or is_plain:  # Only the program knows its next configs.
+            applied = state.configurations if state else {}
+            return cls(topology, state, applied, is_stored=stack.is_stored, lacks_cluster=is_plain)
         try:
             return cls(topology, context.state, _render_configs(context, unchecked, errors))
         except CliError as error:
             return cls(topology, context.state, {}, str(error).splitlines()[0])
+
+    @property
+    def is_opaque(self) -> bool:
+        """Whether only a preview can tell what `up` would do."""
+        return self.is_stored or self.lacks_cluster
 
     @cached_property
     def pending(self) -> PendingChanges:
@@ -130,9 +145,9 @@ class DesiredState:
         if node.name in state.ahead.addresses:
             yield f"finish its move from {state.addresses[node.name]}"
         yield from self.compare(node, report, found).actions()
-        if self.state is None or self.error_summary:
+        if self.state is None or self.error_summary or self.lacks_cluster:
             return
-        final = self.finals[node.name]
+        final = self.finals.get(node.name, "")
         if node.name not in self.state.configurations:
             yield "apply its first machine config"
         elif report.maintenance:

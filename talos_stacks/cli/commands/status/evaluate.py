@@ -17,11 +17,13 @@ from talos_stacks.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node
 from talos_stacks.lifecycle.rotation.spec import KINDS
+from talos_stacks.pulumi_state.begun_update import has_unfinished_update
 from talos_stacks.topology import Node, Topology
 
 _EXPIRY_WARNING = timedelta(days=30)
 _RENEWAL_OVERDUE = timedelta(hours=11)
 """A node's API certificate lasts 24 hours, and Talos renews it every 12 (controllers/secrets/api.go)."""
+_NOT_COMPARED = "changes of the program and its patches are not shown here; see `talos-stacks preview`"
 
 
 @dataclass(frozen=True)
@@ -68,8 +70,10 @@ class Status:
             "certificates": {name: _format_date(expiry) for name, expiry in expiries.items()},
         }
         unfinished = {record.node for record in observed.open_records if not record.is_held}
+        pending = tuple(_pending_changes(desired, observed))
         findings = (
             *_file_findings(desired),
+            *_program_findings(desired, pending),
             *_version_findings(desired, observed),
             *_node_findings(topology, observed, unfinished),
             *observed.offline_hosts,
@@ -87,9 +91,10 @@ class Status:
             cluster,
             nodes,
             findings,
-            tuple(_pending_changes(desired, observed)),
+            () if desired.is_opaque else pending,
             (
                 *notes,
+                *([_NOT_COMPARED] if desired.is_opaque else ()),
                 *_held_notes(desired, observed),
                 *(str(record) for record in combine_per_node(observed.open_records) if record.is_held),
                 *_secure_boot_notes(observed),
@@ -144,6 +149,16 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
     yield from _pending_migrations(desired.topology, observed)
 
 
+def _program_findings(desired: DesiredState, pending: Iterable[str]) -> Iterator[str]:
+    """Report the pending changes without a promise that `up` makes them."""
+    if desired.lacks_cluster:
+        yield from (f"the program has no Cluster, so `up` does not do this: {line}" for line in pending)
+    elif desired.is_stored:
+        yield from (f"the topology of the last update still needs this: {line}" for line in pending)
+        if desired.resources and has_unfinished_update(desired.resources):
+            yield "the last update has not finished; `talos-stacks preview` shows what is left"
+
+
 def _secure_boot_notes(observed: ClusterObservation) -> Iterator[str]:
     """A node without Secure Boot is healthy, and must not hold up the stacks that follow this one."""
     for name, inspection in observed.inspections.items():
@@ -162,6 +177,9 @@ def _renewal_notes(observed: ClusterObservation) -> Iterator[str]:
 
 def _held_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
     for node in desired.topology.held:
+        if desired.is_opaque:
+            yield f"{node.name} is held"
+            continue
         actions = join_names(desired.pending_changes(node, observed.machines[node.name]))
         yield f"{node.name} is held" + (
             f"; when the hold ends, `up` will {actions}" if actions else ", and misses no upgrade or config change"
@@ -248,14 +266,14 @@ def _etcd_role(node: Node, observed: ClusterObservation) -> str | None:
 def _file_findings(desired: DesiredState) -> Iterator[str]:
     if desired.error_summary:
         yield f"the files have errors, so changes are unknown: {desired.error_summary}; see `talos-stacks check`"
-    for name in desired.unlisted_nodes:
+    for name in () if desired.is_opaque else desired.unlisted_nodes:
         yield f"{name} is in the state but not in the stack file; run a preview for the fix"
     for name, error in desired.failed_machines.items():
         yield f"{name}: the creation of its VM failed, so `up` replaces it: {error}"
 
 
 def _version_findings(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
-    for node in desired.topology.nodes:
+    for node in () if desired.lacks_cluster else desired.topology.nodes:
         if not node.hold and (obstacle := desired.compare(node, observed.machines[node.name]).obstacle):
             yield obstacle
 

@@ -16,6 +16,7 @@ from talos_stacks.cli.commands.status.exports import Export
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.each_stack import Unreadable, read_each
+from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.deployed.state import NotDeployedError
 from talos_stacks.cli.options import resolve_project
 from talos_stacks.cli.output.table import format_cell, format_table
@@ -78,7 +79,9 @@ def _complete_row(name: str, result: Row | Unreadable) -> Row:
 
 
 def _read_row(export: Export, stack: StackFile) -> Row:
-    if not stack.has_cluster:
+    if not export.is_missing:
+        stack = with_program_topology(stack, lambda _: export.result())
+    if not stack.has_cluster and "foundation" in stack.config:
         return {"state": "foundation", "pending": None if export.result() else ["create it"]}
     if export.is_missing:
         return _not_deployed(export.error)
@@ -94,7 +97,7 @@ def _read_row(export: Export, stack: StackFile) -> Row:
     certificate, expiry = min(status.cluster["certificates"].items(), key=lambda item: item[1])
     row: Row = {
         "nodes": len(status.nodes),
-        "pending": None if desired.error_summary else status.todo,
+        "pending": None if desired.error_summary or desired.is_opaque else status.todo,
         "snapshot": _read_snapshot(stack, desired.topology),
         "nextCertificate": {"name": certificate, "expires": expiry},
         "findings": [address_hints_to(stack.name, finding) for finding in status.findings],

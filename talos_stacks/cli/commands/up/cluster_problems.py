@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 
 def find_problems(stack: StackFile) -> tuple[str, ...]:
     """Check the nodes, etcd, Kubernetes and the health checks. Raises CliError."""
-    with load_desired(stack, lambda: backend.decrypted_resources(stack)) as (context, desired):
+    with load_desired(stack, lambda: stack.exported or backend.decrypted_resources(stack)) as (context, desired):
         return run_async(lambda: _observe(context, desired))
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import did_you_mean
@@ -14,7 +15,7 @@ def migrate_environment(stack: StackFile, names: Sequence[str]) -> dict[str, str
     """Return the variable that asks for these nodes' migrations. Raises CliError for each that is not a node."""
     if not names:
         return {}
-    topology = load_topology(stack)
+    topology = load_topology(with_program_topology(stack))
     if not PLATFORMS[topology.platform.kind].migrates:
         raise CliError(f"--migrate: machines cannot migrate on {topology.platform.kind}; remove the option")
     known = [node.name for node in topology.nodes]

@@ -172,7 +172,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         environment,
         Fingerprint.of(stack, state),
         is_resumed=is_resumed,
-        is_first=stack.has_cluster and not state.cluster.only(tokens.KUBECONFIG),
+        is_first=(stack.has_cluster or "foundation" not in stack.config) and not state.cluster.only(tokens.KUBECONFIG),
         needs_nodes=needs_nodes_for_preview(state),
         replaced=named_for_replacement(request.flags, state),
     )

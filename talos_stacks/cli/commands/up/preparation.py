@@ -17,13 +17,12 @@ from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import talos_servers
-from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
 from talos_stacks.pulumi_cli.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
 from talos_stacks.pulumi_cli.ports.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.pulumi_cli.recovery import recover
 from talos_stacks.pulumi_cli.recovery.pending_operations import can_leave_orphan
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud, project_name
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.leftovers import Leftovers
@@ -132,7 +131,7 @@ def sign_of_existing_cluster(stack: StackFile, target: PulumiStack) -> str:
     topologies = valid_topologies(stack.folder)
     topology = topologies.pop(stack.name, None)
     if topology is None:
-        if stack.has_cluster and project_name(stack.folder) == PROJECT:  # another program may complete the topology
+        if stack.has_cluster and not stack.has_own_program:  # another program may complete the topology
             load_topology(stack)  # raises its errors, so that the corrected file is checked too
         return ""
     for name, other in topologies.items():

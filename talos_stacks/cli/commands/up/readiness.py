@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.deployed.history import History
+from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.project.stackfile import StackFile
 
 
@@ -21,6 +22,7 @@ def assess(stack: StackFile) -> Readiness:
     history = History.read(stack)
     if not history.is_finished:
         return Readiness(("its last update has not succeeded",))
+    stack = with_program_topology(stack)
     if not stack.has_cluster:
         return Readiness(changed_at=history.changed_at)
     from talos_stacks.cli.commands.up.cluster_problems import find_problems  # slow to import, and rarely needed

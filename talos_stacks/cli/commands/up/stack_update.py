@@ -19,6 +19,7 @@ from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.deployed.node_ports import can_reach_nodes
 from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
+from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulumi_stack
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import find_open_records
@@ -155,6 +156,7 @@ def _end_without_update(plan: PlannedUpdate) -> None:
 
 def _find_open_records(stack: StackFile) -> list[OpenRecord]:
     """A command such as `reboot` leaves its unfinished work only on the Nodes. This opens no port to read them."""
+    stack = with_program_topology(stack)
     deployed = StackState(stack).decrypt_if_possible() if stack.has_cluster else None
     if deployed is None or not can_reach_nodes(stack, topology := load_topology(stack)):
         return []

@@ -1,0 +1,41 @@
+"""Give the commands that operate a cluster the topology that the user's own program has stored in the state."""
+
+import argparse
+from collections.abc import Callable
+from dataclasses import replace
+
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.options import selected_stack
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.program_topology import stored_topology
+
+
+def deployed_stack(options: argparse.Namespace) -> StackFile:
+    """Return the selected stack with its program's topology. With --talosconfig, the state may be unreadable."""
+    stack = selected_stack(options)
+    if getattr(options, "talosconfig", None):
+        return with_program_topology(stack, backend.decrypted_resources_if_available)
+    return with_program_topology(stack)
+
+
+def with_program_topology(
+    stack: StackFile, export: Callable[[StackFile], backend.Resources] = backend.decrypted_resources
+) -> StackFile:
+    """Return the stack with the topology in its state, if that has one. Raises CliError.
+
+    The standard program stores none, so its state is not read.
+    """
+    if not stack.has_own_program:
+        return stack
+    resources = export(stack)
+    stack = replace(stack, exported=resources)
+    cluster = stored_topology(StateIndex(resources).cluster)
+    return stack if cluster is None else stack.with_stored_cluster(cluster)
+
+
+def export_if_possible(stack: StackFile) -> backend.Resources:
+    """Return the decrypted state, or nothing, for a command that also works without one."""
+    ask_for_passphrase(stack.name, stack.folder)
+    return backend.decrypted_resources_if_available(stack)
