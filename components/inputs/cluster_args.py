@@ -95,12 +95,18 @@ def load_topology(topology: TopologyInput) -> Topology:
 
 def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
     """Convert a topology to the form it has in a stack file, so that all forms get the same validation."""
-    mapping: Mapping[str, object] = with_shared_settings(_to_plain(topology))
+    mapping = to_mapping_with_outputs(topology)
     message = "is a Pulumi Output, but the topology must be known before any resource exists"
     outputs = (path for path, value in walk(mapping) if isinstance(value, pulumi.Output))
     errors = [Finding.at(path, NOTHING, message, "pass a plain value") for path in outputs]
     if errors:
         raise validation_error(map(str, errors))
+    return mapping
+
+
+def to_mapping_with_outputs(topology: TopologyInput) -> Mapping[str, Any]:
+    """Convert a topology like ``to_mapping``, but leave any ``pulumi.Output`` in it."""
+    mapping: Mapping[str, Any] = with_shared_settings(_to_plain(topology))
     return mapping
 
 

@@ -161,13 +161,38 @@ def disk_image(
             f"platform {platform} cannot import the disk image format {image_format};"
             f" use {' or '.join(formats) or 'another platform'}"
         )
-    name = f"{platform}-{architecture}{_suffix(secure_boot)}.{image_format}"
-    base = factory.rstrip("/") if "://" in factory else f"https://{factory}"
+    name = f"{_image_name(platform, architecture, secure_boot=secure_boot)}.{image_format}"
     return DiskImage(
-        url=f"{base}/image/{schematic_id}/{talos_version}/{name}",
+        url=_image_url(factory, schematic_id, talos_version, name),
         file_name=f"talos-{talos_version}-{schematic_id[:8]}-{name}",
         content_type=formats[image_format],
     )
+
+
+@dataclass(frozen=True)
+class BootImage:
+    """An image of a topology, for machines that something else creates."""
+
+    schematic_id: str
+    talos_platform: str
+    url_without_format: str
+
+    @classmethod
+    def of(cls, topology: Topology, image: Image) -> Self:
+        """Return the boot image for an entry of ``images``."""
+        schematic_id, platform = Schematic.of(image).id, topology.platform.talos_platform
+        name = _image_name(platform, image.architecture or topology.architecture, secure_boot=image.secure_boot)
+        release = release_of(image.tag or str(topology.talos_in(image)))
+        return cls(schematic_id, platform, _image_url(topology.image_factory, schematic_id, release, name))
+
+
+def _image_name(platform: str, architecture: str, *, secure_boot: bool) -> str:
+    return f"{platform}-{architecture}{_suffix(secure_boot)}"
+
+
+def _image_url(factory: str, schematic_id: str, talos_version: object, name: str) -> str:
+    base = factory.rstrip("/") if "://" in factory else f"https://{factory}"
+    return f"{base}/image/{schematic_id}/{talos_version}/{name}"
 
 
 def _suffix(secure_boot: bool) -> str:

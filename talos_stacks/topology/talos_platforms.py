@@ -25,6 +25,10 @@ USUAL_FORMATS = {
 }
 """The format that the Image Factory offers first for each platform. equinixMetal is left out: it boots only by PXE."""
 
+_COMPRESSIONS = ("", ".gz", ".tar.gz", ".xz", ".zst")
+FORMATS = ("iso", *(disk + suffix for disk in ("ova", "qcow2", "raw", "vhd") for suffix in _COMPRESSIONS))
+"""The formats that the Image Factory builds for any platform. Source: its ParseFromPath in internal/profile."""
+
 if TYPE_CHECKING:
     TalosPlatform = str
 else:
