@@ -20,6 +20,7 @@ class OwnMachines(Rehearsal):
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
         shutil.copy(PROGRAM, self.project / "__main__.py")
+        shutil.rmtree(self.project / "patches")  # those of the example stacks
         self.topology = {}
         self.configure(controlPlanes=3, workers=1, versions=dict(DEFAULT), machines={})
 

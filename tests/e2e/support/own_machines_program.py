@@ -4,6 +4,7 @@ It reads these keys of the namespace ``own``:
 
 - ``controlPlanes`` and ``workers``: the numbers of the nodes ``cp-1``, ... and ``worker-1``, ...
 - ``versions`` and ``talos``: the topology's versions, and another Talos version.
+- ``cloud``: whether the machines boot a disk image of the first Talos version, and not an ISO.
 - ``topology``: further keys of the topology.
 - ``machines``: settings by node name, or under ``all``. Those in ``INPUTS`` go to the machine. ``disk`` is the image of
   its Disk, ``deleteBeforeReplace`` is Pulumi's option, and ``node`` has further keys of the node. ``options: false``
@@ -16,6 +17,8 @@ import talos_stacks
 
 NETWORK = "10.40.0.0/24"
 INPUTS = ("image", "size", "labels", "address")
+INSTALL_DISK = {"installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}}
+EMPTY_SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
 
 class Disk(pulumi.CustomResource):
@@ -41,6 +44,9 @@ def create_machine(name, settings):
 
 
 config = pulumi.Config("own")
+versions = config.require_object("versions")
+is_cloud = config.get_bool("cloud")
+disk_image = f"https://factory.talos.dev/image/{EMPTY_SCHEMATIC}/{versions['talos']}/nocloud-amd64.raw.xz"
 overrides = config.get_object("machines") or {}
 defaults = {"image": "first", "size": "small", "linked": True, "options": True, **overrides.get("all", {})}
 roles = {f"cp-{number + 1}": "controlplane" for number in range(config.require_int("controlPlanes"))}
@@ -50,8 +56,10 @@ nodes = []
 unlinked = []
 for name, role in roles.items():
     settings = defaults | overrides.get(name, {})
+    if is_cloud:
+        settings["image"] = f"{disk_image}#{settings['image']}"
     machine = create_machine(name, settings)
-    node = {"name": name, "role": role, "installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}}
+    node = {"name": name, "role": role, **({} if is_cloud else INSTALL_DISK)}
     if settings["linked"]:
         node |= {"address": machine.address, "machine": machine}
     else:
@@ -59,13 +67,12 @@ for name, role in roles.items():
         unlinked.append(machine)
     nodes.append(node | settings.get("node", {}))
 
-versions = config.require_object("versions")
 topology = {
     "name": "own",
     "versions": {**versions, "talos": config.get("talos") or versions["talos"]},
     "secrets": {"generate": True},
     "network": {"nodes": NETWORK, "vip": "10.40.0.5", "interface": "eth0"},
-    "platform": {"kind": "bare-metal"},
+    "platform": {"kind": "bare-metal", "talosPlatform": "nocloud" if is_cloud else "metal"},
     "nodes": nodes,
     **(config.get_object("topology") or {}),
 }
