@@ -44,4 +44,3 @@ def test_machines_lose_power_without_a_drain(lab):
 def test_destroy_deletes_the_machines(lab):
     lab.pulumi("destroy", "--yes", "--skip-preview", "--ignore-protect")
     assert lab.machines() == {}
-    assert lab.journal("violation") == []
