@@ -78,6 +78,7 @@ nav:
   - Migrate:
       - how-to/migrate-from-kubeadm.md
       - how-to/import-talos-cluster.md
+      - how-to/existing-pki.md
   - Concepts:
       - explanation/architecture.md
       - explanation/rollouts.md

@@ -11,6 +11,7 @@ from .bring_up_steps import BringUpSteps
 from .machines import Platform
 from .outputs.kubernetes_providers import guard_kubeconfig
 from .outputs.oidc_kubeconfig import oidc_kubeconfig
+from .outputs.public_kubeconfig import public_kubeconfig
 from .outputs.unknown import NewCredentials, new_cas
 from .runtime.sdk_patches import stand_for
 from .update.cluster_update import update_for
@@ -41,6 +42,8 @@ class BringUp(pulumi.ComponentResource):
     """The secret admin kubeconfig."""
     talosconfig: pulumi.Output[str]
     """The secret admin talosconfig."""
+    public_kubeconfig: pulumi.Output[str]
+    """A kubeconfig with only the server and its CA."""
     oidc_kubeconfig: pulumi.Output[str] | None = None
     """A kubeconfig without a secret, if the topology has ``talosAccess`` and ``apiServer.oidc``."""
 
@@ -64,6 +67,7 @@ class BringUp(pulumi.ComponentResource):
         kubeconfig = update.readers.addresses.kubeconfig(newest)
         kubeconfig = guard_kubeconfig(StateIndex(previous.resources), kubeconfig, new_credentials)
         self.kubeconfig = new_credentials.hide_in_kubeconfig(kubeconfig)
+        self.public_kubeconfig = new_credentials.hide_in_kubeconfig(public_kubeconfig(topology, secrets.bundle))
         if topology.talos_access and (oidc := topology.api_server.oidc):
             self.oidc_kubeconfig = new_credentials.hide_in_kubeconfig(oidc_kubeconfig(topology, oidc, secrets.bundle))
         shared.erasures.check_deletions()

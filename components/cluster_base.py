@@ -33,7 +33,7 @@ from .transforms.guard import GuardedComponent
 from .transforms.samples import cluster_samples
 from .update.checks import StateReaders, check_update, describe_unplannable, read_previous
 from .update.cluster_update import ClusterUpdate
-from .update.own_parts import check_own_parts
+from .update.own_parts import check_own_parts, with_own_source
 from .update.pulumi_flags import reject_replaced_components
 from .update.shared import images_args, secrets_args
 
@@ -70,6 +70,8 @@ class ClusterBase(GuardedComponent, ABC):
     """The nodes in the order of the topology, also known before the cluster exists."""
     talosconfig: pulumi.Output[str]
     """A secret talosconfig with the role os:admin. Its endpoints are the control plane nodes."""
+    public_kubeconfig: pulumi.Output[str]
+    """A kubeconfig with only the server and its CA. It is no secret, so a stack with another passphrase can read it."""
     outputs: Mapping[str, pulumi.Output[Any]]
     """``endpoint``, ``nodes``, ``kubeconfig`` and ``talosconfig`` by name, to export as stack outputs.
 
@@ -90,6 +92,7 @@ class ClusterBase(GuardedComponent, ABC):
         forget_rejections()
         plan = args.validate(opts=opts)
         check_own_parts(plan, args.secrets, args.images)
+        plan = with_own_source(plan, args.secrets)
         reject_replaced_components(name, opts)
         if current_program().instructions.is_state_check:
             if identity := plan.topology.platform.login_inputs():
@@ -148,6 +151,7 @@ class ClusterBase(GuardedComponent, ABC):
         if bring_up is None:  # Pulumi would delete what the program has left out.
             raise pulumi.RunError(f"{type(self).__name__}.compose must create a BringUp, and return it")
         self._credentials, self.talosconfig = bring_up._credentials, bring_up.talosconfig
+        self.public_kubeconfig = bring_up.public_kubeconfig
         self.outputs = {
             "endpoint": self.endpoint,
             "nodes": self.nodes,

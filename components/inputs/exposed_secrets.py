@@ -34,7 +34,9 @@ def check_cluster_secrets(plan: Plan, known: KnownFindings, resources: Sequence[
         lookups = {}
     is_deployed = bool(known.state.nodes) or is_rebuilding(plan.config)
     found = _find_in_stack_file(plan.config, lookups, is_deployed=is_deployed)
-    found += ((finding, is_deployed) for finding in keys_in_git(project_folder(), topology.secrets.import_from))
+    source = plan.secrets_source
+    imported = str(source.path) if source and source.path.is_absolute() else None  # Outputs are in no folder.
+    found += ((finding, is_deployed) for finding in keys_in_git(project_folder(), imported))
     _report((finding, is_known) for finding, is_known in found if not is_waived(topology, finding))
 
 

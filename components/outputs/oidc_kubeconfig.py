@@ -3,9 +3,9 @@
 import pulumi
 
 from talos_stacks.machinery import Bundle
-from talos_stacks.machinery.clients import kubeconfig_for
 from talos_stacks.topology import Oidc, Topology
-from talos_stacks.topology.port_forwards import permanent_forward
+
+from .public_kubeconfig import public_kubeconfig
 
 _SCOPES = {"email": "email", **dict.fromkeys(("name", "nickname", "preferred_username"), "profile")}
 """The scope that requests a standard claim, from OpenID Connect Core, section 5.4."""
@@ -13,9 +13,6 @@ _SCOPES = {"email": "email", **dict.fromkeys(("name", "nickname", "preferred_use
 
 def oidc_kubeconfig(topology: Topology, oidc: Oidc, bundle: pulumi.Output[Bundle]) -> pulumi.Output[str]:
     """Return a kubeconfig with the current Kubernetes CA certificate, whose user gets its token from kubelogin."""
-    endpoint = topology.endpoint
-    forward = permanent_forward(topology, endpoint.host, endpoint.port)
-    server = f"https://{forward}" if forward else endpoint.url
     scopes = dict.fromkeys(filter(None, (_SCOPES.get(oidc.username_claim or ""), *oidc.extra_scopes)))
     plugin = {
         "apiVersion": "client.authentication.k8s.io/v1",
@@ -29,7 +26,4 @@ def oidc_kubeconfig(topology: Topology, oidc: Oidc, bundle: pulumi.Output[Bundle
         ],
         "interactiveMode": "IfAvailable",
     }
-    text = bundle.apply(
-        lambda secrets: kubeconfig_for(topology.name, server, secrets.k8s.crt, "oidc", {"exec": plugin})
-    )
-    return pulumi.Output.unsecret(text)
+    return public_kubeconfig(topology, bundle, "oidc", {"exec": plugin})

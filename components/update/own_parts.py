@@ -1,6 +1,7 @@
 """Check the secrets and the boot images that a program has created itself."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.deployed.state import DeployedState
@@ -21,10 +22,19 @@ def check_own_parts(plan: Plan, secrets: MachineSecrets | None, images: BootImag
         raise validation_error(errors)
 
 
+def with_own_source(plan: Plan, secrets: MachineSecrets | None) -> Plan:
+    """Return the plan with the source of the program's own secrets, which may be a PKI that no topology names."""
+    return replace(plan, secrets_source=secrets._args.source) if secrets else plan
+
+
 def _check_secrets(plan: Plan, secrets: MachineSecrets) -> Iterator[str]:
     fix = "create them with MachineSecretsArgs.from_topology(topology)"
-    if plan.secrets_source and not secrets._args.source:
+    wanted, given = plan.secrets_source, secrets._args.source
+    if wanted and not given:
         yield f"MachineSecrets: are generated, but the topology has secrets.importFrom; remove that key, or {fix}"
+    # The guards of an import follow the topology, and a Talos CA that they do not know of may be a running cluster's.
+    elif given and not (given.path == wanted.path if wanted else given.is_pki):
+        yield f"MachineSecrets: are imported from a source that secrets.importFrom does not name; {fix}"
     if plan.topology.migration and not secrets._args.kubeadm_access:
         yield f"MachineSecrets: give no access to the machines in the section `kubeadm`; {fix}"
 

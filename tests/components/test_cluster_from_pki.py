@@ -3,21 +3,23 @@
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import cache
+from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.bring_up import BringUp
+import yaml
+from talos_stacks.components.bring_up_steps import BringUpSteps
 from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 from talos_stacks.components.rollout import kubeadm_admins
 from talos_stacks.components.update.unfinished_update import StoredUpdate
 
-from talos_stacks import Cluster, ClusterArgs
+from talos_stacks import Cluster, ClusterArgs, MachineSecrets, MachineSecretsArgs
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.machinery import read_secrets_yaml
-from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki, pack
 from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -32,6 +34,7 @@ pytestmark = pytest.mark.slow
 
 STACK = small_cluster("bare-metal") | {"secrets": {"importFrom": "machineSecrets"}}
 TOPOLOGY = load(STACK)
+OWN = small_cluster("bare-metal")
 pki = cache(fake_pki.pki)
 
 
@@ -128,15 +131,15 @@ def test_machine_that_was_never_in_a_cluster_is_not_announced_as_erased(is_boots
 async def test_only_the_first_update_of_an_empty_cluster_binds_the_group(changes, recovery, is_bound, monkeypatch):
     monkeypatch.setattr(kubeadm_admins, "bind_kubeadm_admins", bind := AsyncMock())
     for name in (
-        "components.bring_up.wait_for_first_manifests",
+        "components.bring_up_steps.wait_for_first_manifests",
         "lifecycle.rollout.usable_cluster.wait_until_usable",
         "lifecycle.manifests.last_check.record_new_cluster",
     ):
         monkeypatch.setattr(f"talos_stacks.{name}", AsyncMock(return_value=False))
-    monkeypatch.setattr("talos_stacks.components.bring_up.visible_manifests", Mock())
+    monkeypatch.setattr("talos_stacks.components.bring_up_steps.visible_manifests", Mock())
     args = Mock(topology=load(small_cluster("bare-metal")), recovery=recovery, plan=Mock(bootstrap_objects={}))
     bring_up = Mock(_args=args, _migration=None, _deployed=replace(DeployedState(is_from_pki=True), **changes))
-    await BringUp._wait_until_usable(bring_up, Mock(), Mock())
+    await BringUpSteps._wait_until_usable(bring_up, Mock(), Mock())
     assert bind.called is is_bound
 
 
@@ -156,3 +159,106 @@ async def test_existing_binding_is_kept_and_any_other_rejection_fails(status, mo
         with pytest.raises(KubernetesError):
             await binding
     api.post.assert_awaited_once()
+
+
+def secret_files(changes=None):
+    return {name: pulumi.Output.secret(text) for name, text in (pki() | (changes or {})).items()}
+
+
+def own_cluster(files, stack=OWN, **options):
+    secrets = MachineSecrets("own", MachineSecretsArgs.from_pki(OWN, files))
+    return Cluster("mine", ClusterArgs(stack, secrets=secrets, **options))
+
+
+def rejection(create, **options):
+    """Return the error of a program, which must not have registered a node."""
+    errors = []
+
+    def program():
+        with pytest.raises(pulumi.RunError) as caught:
+            create()
+        errors.append(str(caught.value))
+
+    assert "Membership" not in {kind for kind, _ in run_program(program, **{"preview": True} | options).requests}
+    assert pki()["ca.key"].splitlines()[1] not in errors[0]
+    return errors[0]
+
+
+@pytest.mark.parametrize("form", ["folder", "texts", "outputs", "one output"])
+def test_program_passes_a_pki_that_counts_as_in_the_stack_file(form, tmp_path, logged):
+    fake_pki.write(pki(), tmp_path)
+
+    async def program():
+        forms = {
+            "folder": tmp_path,
+            "texts": pki(),
+            "outputs": secret_files(),
+            "one output": pulumi.Output.secret(pki()),
+        }
+        assert own_cluster(forms[form])._update.change.previous.deployed.is_from_pki
+
+    path = run_program(program, preview=True).requests["Secrets", "own"].importId
+    assert path.startswith("/proc/") or Path(path).is_fifo()
+    assert read_secrets_yaml(Path(path).read_text()).k8s.key == pki()["ca.key"]
+    assert about_import(logged["warn"]) == []
+
+
+def test_preview_with_an_unknown_file_shows_all_nodes(logged):
+    requests = run_program(lambda: own_cluster(secret_files({"ca.key": pulumi.UNKNOWN})), preview=True).requests
+    assert not requests["Secrets", "own"].importId and ("Membership", TOPOLOGY.nodes[0].name) in requests
+    assert any("the PKI is not known yet" in line for line in logged["info"])
+
+
+def test_update_generates_no_cas_in_place_of_unknown_ones():
+    assert "has unknown values" in rejection(
+        lambda: own_cluster(secret_files({"ca.key": pulumi.UNKNOWN})), preview=False
+    )
+
+
+@pytest.mark.parametrize(
+    ("files", "problem"),
+    [
+        (lambda: None, "has no files"),
+        (lambda: "nowhere", "names no folder"),
+        (lambda: pki()["ca.key"], "names no folder"),
+        (lambda: pulumi.Output.secret(pki()["ca.key"]), "is not a mapping"),
+        (lambda: pulumi.Output.secret({}), "another passphrase"),
+        (lambda: secret_files({"ca.key": {}}), "has no text for ca.key"),
+        (lambda: secret_files({"sa.key": None}), "sa.key is missing"),
+        (lambda: secret_files({"etcd/ca.key": pki()["ca.key"]}), "does not match its private key"),
+    ],
+)
+def test_invalid_pki_is_rejected_without_showing_a_key(files, problem):
+    assert problem in rejection(lambda: own_cluster(files()))
+
+
+def test_two_sources_are_rejected():
+    assert "conflicts with" in rejection(lambda: MachineSecretsArgs.from_pki(STACK, pki()))
+    assert "does not name" in rejection(lambda: own_cluster(pki(), STACK))
+
+
+def test_cluster_takes_no_talos_ca_that_its_topology_does_not_import():
+    def create():
+        Cluster("mine", ClusterArgs(OWN, secrets=MachineSecrets("own", MachineSecretsArgs.from_topology(STACK))))
+
+    text = write_secrets_yaml(import_pki(pki(), None).bundle)
+    assert "does not name" in rejection(create, secrets={"talos-stacks:machineSecrets": text})
+
+
+def test_pki_inside_a_composition_is_rejected():
+    class Own(Cluster):
+        def compose(self, args):
+            MachineSecrets("own", MachineSecretsArgs.from_pki(OWN, pki()), pulumi.ResourceOptions(parent=self))
+
+    assert "ClusterArgs(secrets=...)" in rejection(lambda: Own("mine", ClusterArgs(OWN)))
+
+
+def test_public_kubeconfig_has_the_ca_and_no_credential():
+    async def program():
+        cluster = Cluster("mine", ClusterArgs(OWN))
+        config = yaml.safe_load(await cluster.public_kubeconfig.future())
+        assert not await cluster.public_kubeconfig.is_secret() and config["users"][0]["user"] == {}
+        assert set(config["clusters"][0]["cluster"]) == {"server", "certificate-authority-data"}
+        assert config["clusters"][0]["cluster"]["certificate-authority-data"].startswith(encode_pem("-----BEGIN CERT"))
+
+    run_program(program, preview=True)

@@ -150,6 +150,16 @@ def test_program_stops_before_it_registers_a_resource(source, preview, is_alone,
     assert not any(request.custom for request in requests.values())
 
 
+def test_pki_of_a_program_gets_the_same_check():
+    stack = {key: value for key, value in STACK.items() if key != "secrets"}
+
+    def program():
+        with pytest.raises(pulumi.RunError, match="kubeadm: is missing"):
+            MachineSecrets("own", MachineSecretsArgs.from_pki(stack, pulumi.Output.secret(pki())))
+
+    assert not any(request.custom for request in run_program(program, has_endpoint=True).requests.values())
+
+
 def test_ca_in_the_state_overrides_the_source():
     outputs = {"machineSecrets": to_properties(secrets())}
     state = StateIndex([{"urn": f"urn:pulumi:a::b::{tokens.SECRETS}::c", "type": tokens.SECRETS, "outputs": outputs}])

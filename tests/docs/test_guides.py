@@ -27,6 +27,7 @@ ALLOWED = {
     "docs/how-to/ci.md": {"make setup"},
     "docs/how-to/install.md": {"make setup"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
+    "docs/how-to/existing-pki.md": {"pulumi config"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
     "talos_stacks/cli/commands/new/project/README.md": {"make setup"},
     "tools/bench/README.md": {"make bench", "pulumi preview", "pulumi up"},
