@@ -33,7 +33,7 @@ from .transforms.guard import GuardedComponent
 from .transforms.samples import cluster_samples
 from .update.checks import StateReaders, check_update, describe_unplannable, read_previous
 from .update.cluster_update import ClusterUpdate
-from .update.own_parts import check_own_parts, with_own_source
+from .update.planning import Planning
 from .update.pulumi_flags import reject_replaced_components
 from .update.shared import images_args, secrets_args
 
@@ -90,18 +90,18 @@ class ClusterBase(GuardedComponent, ABC):
         """
         _reject_second_cluster(name)
         forget_rejections()
-        plan = args.validate(opts=opts)
-        check_own_parts(plan, args.secrets, args.images)
-        plan = with_own_source(plan, args.secrets)
+        planning = Planning(args, opts)
         reject_replaced_components(name, opts)
         if current_program().instructions.is_state_check:
+            plan = planning.draft
             if identity := plan.topology.platform.login_inputs():
                 send(ProgramReport(openstack_identity=identity))
-            readers = self._register(name, plan, args, opts)
-            raise state_check_result(describe_unplannable(plan, run_blocking(read_previous(plan, readers))))
-        network = _foundation_network(plan.topology)
-        readers = self._register(name, plan, args, opts)
-        run_blocking(self._check(plan, readers, args, network))
+            readers = self._register(name, planning, args)
+            previous = run_blocking(read_previous(plan.topology, plan.secrets_source, readers))
+            raise state_check_result(describe_unplannable(plan, previous))
+        network = _foundation_network(planning.topology)
+        readers = self._register(name, planning, args)
+        run_blocking(self._check(planning, readers, args, network))
         self._set_outputs(self.compose(args))
 
     @abstractmethod
@@ -116,15 +116,15 @@ class ClusterBase(GuardedComponent, ABC):
         """
         return when_healthy(self.outputs["kubeconfig"], self.topology, self._credentials)
 
-    def _register(self, name: str, plan: Plan, args: ClusterArgs, opts: pulumi.ResourceOptions | None) -> StateReaders:
+    def _register(self, name: str, planning: Planning, args: ClusterArgs) -> StateReaders:
         """Register the components whose state migrations read the state."""
-        state, renewal, addresses = PreviousState(), CertRenewal(), AddressMapping(plan.topology)
+        state, renewal, addresses = PreviousState(), CertRenewal(), AddressMapping(planning.topology)
         correction = SecretsCorrection()
-        correct = partial(correct_secrets, plan.topology, plan.secrets_source, correction=correction)
+        correct = partial(correct_secrets, planning.topology, planning.secrets_source, correction=correction)
         migration = state.read_during(correct, renewal.migrate, remove_disk_gaps, addresses.read)
         # Commands find the program's own secrets by this dependency.
         own = pulumi.ResourceOptions(state_migrations=[migration], depends_on=[args.secrets] if args.secrets else None)
-        super().__init__(tokens.CLUSTER, name, pulumi.ResourceOptions.merge(opts, own))
+        super().__init__(tokens.CLUSTER, name, pulumi.ResourceOptions.merge(planning.options, own))
         current_program().cluster_name = name
         # Its URN lacks the cluster's name, so it also has the state of a cluster that was renamed.
         bring_up_state = StateReader()
@@ -134,10 +134,11 @@ class ClusterBase(GuardedComponent, ABC):
         return StateReaders(bring_up, state, bring_up_state, renewal, addresses, correction, secrets)
 
     async def _check(
-        self, plan: Plan, readers: StateReaders, args: ClusterArgs, network: FoundationNetwork | None
+        self, planning: Planning, readers: StateReaders, args: ClusterArgs, network: FoundationNetwork | None
     ) -> None:
-        await self.check_transforms(lambda: cluster_samples(plan.topology, readers.state.resources))
-        change = await check_update(self, plan, readers)
+        await self.check_transforms(lambda: cluster_samples(planning.topology, readers.state.resources))
+        plan, previous = await planning.finish(readers)
+        change = await check_update(self, plan, readers, previous)
         warn_when_interrupted()
         self.topology = topology = change.plan.topology
         self.secrets_args, self.images_args = secrets_args(change), images_args(change)

@@ -56,7 +56,9 @@ class Platform(pulumi.ComponentResource):
         await images.wait_until_registered()  # on bare metal, and for an upgrade, no resource depends on a schematic
 
         erasures = ErasureGuard(change.previous.resources, change.guarded_data)
-        guards = pulumi.ResourceOptions(transformations=machine_guards(change, erasures))
+        guards = pulumi.ResourceOptions(
+            transformations=machine_guards(change, erasures), depends_on=list(change.plan.dependencies)
+        )
         options = pulumi.ResourceOptions.merge(opts, guards)
         platform = change.module.Platform(name, platform_args(change, images, update.network), options)
         stand_for(self, platform)  # Each platform has a type token of its own.

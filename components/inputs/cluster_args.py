@@ -11,10 +11,10 @@ import pulumi
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
-from talos_stacks.utilities.trees import walk
 
 from ..runtime.plain_hints import address_messages
 from ..runtime.sdk_patches import require_pulumi_version
+from .given_topology import GivenTopology
 from .plan import Plan, default_config, prepare, read_config_object, validation_error, with_shared_settings
 from .project_folder import use_project_folder
 
@@ -33,7 +33,7 @@ class ClusterArgs:
     """The arguments of ``Cluster``."""
 
     topology: TopologyInput
-    """The desired cluster. It determines which resources exist, so it cannot contain a ``pulumi.Output``."""
+    """The desired cluster. Its names and counts are plain values, and most others can be a ``pulumi.Output``."""
     config: pulumi.Config | None = None
     """The config namespace with the platform's credentials and the secrets that patches use.
 
@@ -80,7 +80,11 @@ class ClusterArgs:
         if self._plan and not other_errors:
             return self._plan
         require_pulumi_version()
-        plan = prepare(self.config or default_config(), other_errors, topology=to_mapping(self.topology), opts=opts)
+        given, config = read_given(self.topology), self.config or default_config()
+        draft = given.draft()
+        plan = prepare(
+            config, other_errors, topology=draft.values, opts=opts, unknown=draft.unknown, is_draft=not given.is_plain
+        )
         object.__setattr__(self, "_plan", plan)
         return plan
 
@@ -88,20 +92,23 @@ class ClusterArgs:
 def load_topology(topology: TopologyInput) -> Topology:
     """Validate a topology without rendering patches. Raises one ``pulumi.RunError`` with all errors."""
     try:
-        return load(to_mapping(topology))
+        return load(read_given(topology).draft().values)
     except TopologyError as error:
         raise validation_error(error.findings) from None
 
 
-def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
+def read_given(topology: TopologyInput) -> GivenTopology:
     """Convert a topology to the form it has in a stack file, so that all forms get the same validation."""
-    mapping = to_mapping_with_outputs(topology)
-    message = "is a Pulumi Output, but the topology must be known before any resource exists"
-    outputs = (path for path, value in walk(mapping) if isinstance(value, pulumi.Output))
-    errors = [Finding.at(path, NOTHING, message, "pass a plain value") for path in outputs]
-    if errors:
+    return GivenTopology(to_mapping_with_outputs(topology))
+
+
+def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
+    """Return a topology in stack file form. Raises ``pulumi.RunError`` if it has Outputs."""
+    given = read_given(topology)
+    message = "is a Pulumi Output, which only a Cluster can wait for"
+    if errors := [Finding.at(path, NOTHING, message, "pass a plain value") for path in given.outputs]:
         raise validation_error(map(str, errors))
-    return mapping
+    return given.draft().values
 
 
 def to_mapping_with_outputs(topology: TopologyInput) -> Mapping[str, Any]:
@@ -113,6 +120,8 @@ def to_mapping_with_outputs(topology: TopologyInput) -> Mapping[str, Any]:
 def _to_plain(value: Any) -> Any:
     if isinstance(value, Topology):
         return _to_plain(value.settings)
+    if isinstance(value, pulumi.Output | pulumi.Resource):
+        return value
     if is_dataclass(value):
         items = ((member.metadata.get("key", member.name), getattr(value, member.name)) for member in fields(value))
         return {key: _to_plain(item) for key, item in items if item is not None}

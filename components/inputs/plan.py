@@ -2,14 +2,14 @@
 
 import json
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 import pulumi
 
 from talos_stacks.deployed.known_findings import KnownFindings
-from talos_stacks.findings import Finding, FindingsError, plural
+from talos_stacks.findings import Finding, FindingsError, Path, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
@@ -77,6 +77,15 @@ class Plan(plan.Plan):
     settings: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False)
     """The cluster in stack file form, with its shared settings."""
 
+    unknown: frozenset[Path] = field(default=frozenset(), kw_only=True)
+    """The places in ``settings`` whose values only stand in for an Output that a preview does not know."""
+
+    dependencies: Collection[pulumi.Resource] = field(default=(), kw_only=True, repr=False)
+    """The program's resources that must outlive the nodes, because the topology has values from them."""
+
+    machines: Mapping[str, pulumi.CustomResource] = field(default_factory=dict, kw_only=True, repr=False)
+    """The machines that the program has created, by node name."""
+
     def filled_patches(self, node: Node) -> pulumi.Input[Sequence[Patch]]:
         """Return a node's patches with the secret values filled in. The result is secret if any patch is."""
         patches = self.patches[node.name]
@@ -142,6 +151,8 @@ def prepare(
     *,
     topology: Mapping[str, object] | None = None,
     opts: pulumi.ResourceOptions | None = None,
+    unknown: frozenset[Path] = frozenset(),
+    is_draft: bool = False,
 ) -> Plan:
     """Validate a cluster and render its patches. Log the warnings, or raise one ``pulumi.RunError`` with all errors.
 
@@ -150,6 +161,8 @@ def prepare(
         other_errors: Errors from other parts of the stack file, to report together with the cluster's.
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
+        unknown: The places in the topology that have a stand-in.
+        is_draft: Only raise the errors, because a second call with the real values follows.
     """
     reject_newer_project()
     file = read_stack_file()
@@ -168,15 +181,10 @@ def prepare(
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise validation_error(errors)
-    bind_plan(raw, rendered, validation.secrets_source)
-    orphans = find_orphaned_patches(rendered.topology, project_folder())
-    warnings: list[Finding | str] = [finding for finding in validation.warnings if not finding.blocks_if_new]
-    warnings += [*orphans, *check_firewall_lockout(rendered.topology)]
-    warnings += file.emptied if file else ()
-    for warning in warnings:
-        pulumi.log.warn(str(_with_line(warning)))
-    if note := describe_differences(rendered.topology, project_folder()):
-        pulumi.log.info(note)
+    if not (is_draft or unknown):
+        bind_plan(raw, rendered, validation.secrets_source)
+    if not is_draft:
+        _log_warnings(rendered.topology, validation.warnings, file)
     desired, source = rendered.topology, validation.secrets_source
     if is_rebuilding(config):
         desired = as_import(desired)
@@ -188,10 +196,21 @@ def prepare(
         config,
         source,
         settings=raw,
+        unknown=unknown,
         warned=tuple(finding for finding in validation.warnings if finding.blocks_if_new),
         secret_manifests=rendered.secret_manifests,
         bootstrap_manifests=rendered.bootstrap_manifests,
     )
+
+
+def _log_warnings(topology: Topology, found: Sequence[Finding], file: stackfile.StackFileContents | None) -> None:
+    warnings: list[Finding | str] = [finding for finding in found if not finding.blocks_if_new]
+    warnings += [*find_orphaned_patches(topology, project_folder()), *check_firewall_lockout(topology)]
+    warnings += file.emptied if file else ()
+    for warning in warnings:
+        pulumi.log.warn(str(_with_line(warning)))
+    if note := describe_differences(topology, project_folder()):
+        pulumi.log.info(note)
 
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:

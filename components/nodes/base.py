@@ -142,6 +142,8 @@ class ProvisionedNode:
     """Whether the node is in the cluster, but its previous machine was deleted outside the stack."""
     moved_from: str = ""
     """The address that the node leaves in this update."""
+    own: pulumi.CustomResource | None = None
+    """The resource of a machine that the user's program has created."""
 
     @property
     def dependencies(self) -> list[pulumi.Resource]:

@@ -30,7 +30,11 @@ class Rejections:
     def fail_preview(self, machines: Iterable[pulumi.Resource]) -> None:
         """Fail a preview with all errors, once Pulumi has planned the step of every machine."""
         if pulumi.runtime.is_dry_run():
-            pulumi.Output.all(*(machine.urn for machine in machines)).apply(lambda _: self.raise_for(self._errors))
+            pulumi.Output.all(*(machine.urn for machine in machines)).apply(lambda _: self.raise_any())
+
+    def raise_any(self) -> None:
+        """Raise ``pulumi.RunError`` if a hook has found an error."""
+        self.raise_for(self._errors)
 
     def raise_for(self, errors: Iterable[str]) -> None:
         """Raise ``pulumi.RunError`` if there are any errors."""

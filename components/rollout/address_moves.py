@@ -14,16 +14,13 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.health.lease import renewal_timeout
-from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.health.polling import warn
 from talos_stacks.lifecycle.address_move.locate import Location, locate, require_vacant
 from talos_stacks.lifecycle.address_move.run import NodeMove
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.lease_reader import LeaseReader
-from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
-from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.lifecycle.rollout.steps import StepKind
@@ -34,11 +31,9 @@ from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.topology import Node, Topology
 
 from .amendment import Amendment
-from .context import RolloutContext, log_progress
-from .dead_member import remove_dead_member
+from .context import log_progress
 from .firewall_access import admission, rules_source
-from .gates import Gates
-from .registry import NodeRegistry
+from .located_nodes import LocatedNodes
 
 MoveAction = Callable[[], Awaitable[None]]
 
@@ -55,7 +50,7 @@ class MachineControl:
     """The nodes whose machines get a new or a larger disk in that update."""
 
 
-class AddressMoves:
+class AddressMoves(LocatedNodes):
     """The moves of one update. ``configs`` has the desired config of each node."""
 
     def __init__(
@@ -68,14 +63,8 @@ class AddressMoves:
         replaced: Collection[str] = (),
     ) -> None:
         """``replaced`` names the nodes that the update removes and joins again. No move waits for them."""
-        self._replaced = replaced
-        self._soaked_roles: set[str] = set()
-        self._node_gates: NodeGates | None = None  # the same for all moves, so that they see a workload that fails late
-        self._topology, self._state, self._configs = topology, state, configs
-        self._credentials, self._machines = credentials, machines
-        self._wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
-        self._addresses = dict(state.addresses)
-        """The address at which each node was last seen."""
+        super().__init__(topology, state, configs, credentials, replaced)
+        self._machines = machines
 
     async def run(self, moves: Sequence[Move]) -> None:
         """Find all the nodes, open the firewalls, and move each node. Raises OperationError."""
@@ -84,7 +73,7 @@ class AddressMoves:
                 await self._locate(move)
             if not any(map(self._has_started, moves)):
                 await self._gates().hardware.check_all(self._located(moves[0].node), is_new=False)
-            await self._clear_obstacles(moves)
+            await self._clear_obstacles({move.node.name for move in moves})
             await self._open_firewalls(moves)
             for move in await self._in_order(moves):
                 await self._move(move, [other for other in moves if other != move and not self._has_started(other)])
@@ -156,35 +145,6 @@ class AddressMoves:
             await steps.take_down(location)
             self._addresses[name] = move.new.address
 
-    def _gates(self) -> Gates:
-        """Return gates for the nodes that are in the cluster now, at their current addresses."""
-        topology = self._topology
-        absent = {*self._replaced, *(node.name for node in topology.held)}
-        known = [self._located(node) for node in (*topology.nodes, *topology.retiring) if node.name in self._addresses]
-        nodes = tuple(node for node in known if not node.retire and node.name not in absent)
-        exempt = [node for node in known if node.is_controlplane and node not in nodes]
-        current = topology.model_copy(update={"nodes": nodes, "bootstrap_node": None})
-        configs = {name: pulumi.Output.from_input(config) for name, config in self._configs.items()}
-        context = RolloutContext(
-            current,
-            (*current.controlplanes, *exempt),
-            self._get_credentials,
-            self._wait_options,
-            self._state,
-            NodeRegistry(configs=configs),
-        )
-        held = [node.name for node in topology.held]
-        probe = HealthProbe(
-            current, exempt, self._get_credentials, self._wait_options, held=held, gates=self._node_gates
-        )
-        return Gates(context, probe)
-
-    def _located(self, node: Node) -> Node:
-        return node.at_address(self._addresses[node.name])
-
-    async def _get_credentials(self) -> Credentials:
-        return self._credentials
-
     async def _locate(self, move: Move) -> Location | None:
         """Return None for a VM that is off, as it is after a move that was interrupted between shutdown and start."""
         name, rollout = move.node.name, self._topology.rollout
@@ -197,19 +157,6 @@ class AddressMoves:
         location = await locate(move, hostname, self._credentials, until_revert)
         self._addresses[name] = location.machine.address
         return location
-
-    async def _clear_obstacles(self, moves: Sequence[Move]) -> None:
-        """Remove dead retiring nodes and leftover cordons, as any update does first. A drain would wait for them."""
-        topology, addresses = self._topology, self._addresses
-        nodes = tuple(self._located(node) for node in topology.nodes if node.name in addresses)
-        for node in topology.retiring:
-            if node.name in addresses:
-                await remove_dead_member(topology.model_copy(update={"nodes": nodes}), node, self._credentials)
-        moving = {move.node.name for move in moves}
-        if staying := {str(node.address) for node in nodes if node.name not in moving and not node.hold}:
-            await remove_leftover_cordons(
-                staying, self._control_planes, self._credentials, log_progress, Occasion.BEFORE_UPDATE
-            )
 
     async def _open_firewalls(self, moves: Sequence[Move]) -> None:
         """A node that has started to move needs nothing: its new config admits the new addresses."""
@@ -261,8 +208,3 @@ class AddressMoves:
 
     def _has_started(self, move: Move) -> bool:
         return self._addresses[move.node.name] == move.new.address
-
-    @property
-    def _control_planes(self) -> list[NodeRef]:
-        names = sorted(name for name, node in self._state.nodes.items() if node.is_controlplane)
-        return [NodeRef(name, self._addresses[name], retire=name not in self._configs) for name in names]

@@ -250,7 +250,7 @@ class Rollout:
 
     async def goes_first(self, node: Node) -> bool:
         """Return whether a worker is unhealthy, half done or yet to join, and so does not wait for earlier zones."""
-        interrupted = await self._preparation.interrupted()
+        interrupted, node = await self._preparation.interrupted(), self._state.on_old_machine(node)
         return await self._gates.scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
 
     async def wait_for_successors(self) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 
 import pulumi
 
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import Node, Topology
 from talos_stacks.utilities.once import Once
@@ -23,10 +24,10 @@ Steps = Mapping[str, pulumi.Resource]
 class ReplacementOrder:
     """The waits that keep replacements apart from other changes. Without a replacement, none of them waits."""
 
-    def __init__(self, topology: Topology, rollout: Rollout, replaced: Collection[str]) -> None:
+    def __init__(self, topology: Topology, rollout: Rollout, state: DeployedState, replaced: Collection[str]) -> None:
         self._order = RolloutOrder.of(topology)
         self._rollout = rollout
-        self._nodes = [node for node in topology.nodes if node.name in replaced]
+        self._nodes = [state.on_old_machine(node) for node in topology.nodes if node.name in replaced]
         self.names = frozenset(node.name for node in self._nodes)
         """The nodes that this update removes, and that then rejoin."""
         self._down = Once(self._find_down)

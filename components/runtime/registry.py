@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from talos_stacks.topology.stackfile.origins import ValueOrigins
 
     from ..nodes.base import FoundationNetwork
+    from .held_machines import HeldMachines
 
 
 @dataclass
@@ -24,6 +25,8 @@ class ProgramRegistry:
     cluster_name: str | None = None
     foundation: "tuple[FoundationSettings, FoundationNetwork | None] | None" = None
     """The settings of the foundation, and its network."""
+    machines: "HeldMachines | None" = None
+    """The resources with ``machine_options``."""
     has_snapshot: bool = False
     """Whether this update has stored its etcd snapshot."""
     has_first_workloads: bool = False

@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 import pulumi
-from pulumi.runtime import mocks, resource, rpc, settings, stack
+from pulumi.runtime import _depends_on, mocks, resource, rpc, settings, stack
 from pulumi.runtime.proto.resource_pb2 import RegisterResourceOutputsRequest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from pulumi.runtime.proto.source_pb2 import StackTrace
@@ -119,6 +119,32 @@ async def _wait_and_act() -> None:
     await _wait_for_pulumi()
     if actions := _LAST_ACTIONS.get(asyncio.get_running_loop()):
         await actions.aclose()
+
+
+def when_program_returns(action: Callable[[BaseException | None], None]) -> None:
+    """Call a function with the program's exception or None, before the SDK waits for the pending registrations."""
+    root: Any = settings.get_root_resource()
+    finish = root._finish
+
+    def act_and_finish() -> None:
+        action(sys.exception())
+        finish()
+
+    root._finish = act_and_finish
+
+
+async def resolve_depends_on(opts: pulumi.ResourceOptions) -> set[pulumi.Resource]:
+    """Return the resources in ``depends_on``, once Pulumi has taken their steps and those of their children."""
+    await _depends_on._resolve_depends_on_urns(opts._depends_on_list())
+    return await _depends_on._resolve_depends_on(opts._depends_on_list())
+
+
+async def wait_for_dependencies(props: pulumi.Inputs, opts: pulumi.ResourceOptions) -> None:
+    """Wait for all that the SDK waits for before it registers a resource with these inputs and options."""
+    await pulumi.Output.from_input(props).future()
+    await resolve_depends_on(opts)
+    if opts.parent:
+        await opts.parent.urn.future()
 
 
 def parallel_steps() -> int:

@@ -1,6 +1,6 @@
 """Reach the nodes through the stack's Talos endpoints or gateway port forwards. See ADR 47."""
 
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import pulumi
 
@@ -15,14 +15,19 @@ class AddressMapping:
     """Sets up the address mapping of this process."""
 
     def __init__(self, topology: Topology) -> None:
+        self._deployed: set[IPv4Address | IPv6Address] = set()
+        self.use(topology)
+
+    def use(self, topology: Topology) -> None:
+        """Map the nodes of this topology from now on."""
         self._topology = topology
-        use_routes(topology)
+        use_routes(topology, self._deployed)
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Also map the nodes that are only in the state, for their removal. This state migration changes nothing."""
         applies = (item for item in StateIndex(args.old_state) if item.type == tokens.CONFIGURATION_APPLY)
-        addresses = {ip_address(item.inputs["node"]) for item in applies}
-        use_routes(self._topology, addresses)
+        self._deployed = {ip_address(item.inputs["node"]) for item in applies}
+        self.use(self._topology)
 
     def kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:
         """Return the kubeconfig with a server URL that is reachable from this host."""

@@ -7,6 +7,7 @@ from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import StateIndex
 
 from ..images import BootImages
@@ -22,8 +23,9 @@ def check_own_parts(plan: Plan, secrets: MachineSecrets | None, images: BootImag
         raise validation_error(errors)
 
 
-def with_own_source(plan: Plan, secrets: MachineSecrets | None) -> Plan:
-    """Return the plan with the source of the program's own secrets, which may be a PKI that no topology names."""
+def with_own_parts(plan: Plan, secrets: MachineSecrets | None, images: BootImages | None) -> Plan:
+    """Check the parts. Return the plan with the secrets' source, which may be a PKI that no topology names."""
+    check_own_parts(plan, secrets, images)
     return replace(plan, secrets_source=secrets._args.source) if secrets else plan
 
 
@@ -48,14 +50,16 @@ def _check_images(plan: Plan, images: BootImages) -> Iterator[str]:
         yield f"BootImages: lack the topology's image {join_names(sorted(lacking))}; {fix}"
 
 
-def require_same_secrets(plan: Plan, cluster: StateReader, own: StateReader | None, deployed: DeployedState) -> None:
+def require_same_secrets(
+    source: SecretsSource | None, cluster: StateReader, own: StateReader | None, deployed: DeployedState
+) -> None:
     """Raise ``pulumi.RunError`` if deployed nodes would get other secrets, which they reject.
 
     ``own`` is the state of the secrets that the program has passed in.
     """
     if own is None:
         # A cluster that was renamed has no state. The change rules compare imported secrets with the deployed ones.
-        if deployed.nodes and cluster.resources and not (cluster.has_secrets or plan.secrets_source):
+        if deployed.nodes and cluster.resources and not (cluster.has_secrets or source):
             fix = "pass the MachineSecrets that it was created with as ClusterArgs(secrets=...)"
             raise validation_error([f"the cluster is deployed, but would get new machine secrets; {fix}"])
     elif cluster.has_secrets:

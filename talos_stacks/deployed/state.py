@@ -26,7 +26,7 @@ from talos_stacks.pulumi_state.boot_images import boot_images
 from talos_stacks.pulumi_state.change_record import ChangeRecord
 from talos_stacks.pulumi_state.zones import machine_zones
 from talos_stacks.releases.versions import Contract
-from talos_stacks.topology import Topology
+from talos_stacks.topology import Node, Topology
 
 _NO_RESOURCE = StateResource.of({})
 
@@ -189,6 +189,10 @@ class DeployedState(DeployedCluster):
     """The manifest that each Secret of a chart or folder was split from, by ``namespace/name``."""
     record: ChangeRecord = field(default_factory=ChangeRecord, kw_only=True)
     """What updates have remembered about earlier changes."""
+    new_machines: Set[str] = field(default=frozenset(), kw_only=True)
+    """The members for which the user's program has created another machine. Only an update knows them."""
+    lost_machines: Set[str] = field(default=frozenset(), kw_only=True)
+    """Those of ``new_machines`` whose old machine no longer exists."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
@@ -361,7 +365,12 @@ class DeployedState(DeployedCluster):
 
     def moves(self, topology: Topology) -> list[Move]:
         """Return the nodes that the topology gives another address. Before the bootstrap, that is another machine."""
-        return find_moves(topology, self.addresses) if self.is_bootstrapped else []
+        addresses = {name: address for name, address in self.addresses.items() if name not in self.new_machines}
+        return find_moves(topology, addresses) if self.is_bootstrapped else []
+
+    def on_old_machine(self, node: Node) -> Node:
+        """Return a node where it runs until this update replaces it. A new machine may have another address."""
+        return node.at_address(self.locations[node.name]) if node.name in self.new_machines else node
 
     def kubernetes_images_of(self, name: str) -> dict[str, str]:
         """Return the image of each Kubernetes component on a node. It is empty for a new node."""

@@ -18,6 +18,10 @@ REMOVAL = "removal"
 """The provider's configuration key with the current ``removal_settings``, as JSON. They replace the stored ones."""
 ROSTER = "roster"
 """The input with the identity of the node's machine, as JSON."""
+MACHINE = "machine"
+"""The input with the ID of a machine that the user's program has created."""
+MACHINE_URN = "machineUrn"
+"""The input with that machine's URN. It is unknown only in the diff that precedes the machine's deletion."""
 _NEW_MACHINE = "newMachine"
 _MOVED_FROM = "movedFrom"
 
@@ -47,6 +51,8 @@ class Membership(NodeTask):
     roster: Roster | None = field(
         default=None, metadata=wire(ROSTER, str, decode=Roster.parse, encode=attrgetter("text"), optional=True)
     )
+    machine_id: str = field(default="", metadata=wire(MACHINE, str, optional=True))
+    machine_urn: str = field(default="", metadata=wire(MACHINE_URN, str, optional=True))
 
     @property
     def removal_settings(self) -> dict[str, Any]:
@@ -81,6 +87,8 @@ def replacement_reasons(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> 
     """Return the properties that force a replacement: a refresh found the membership ended, or the machine changed."""
     refreshed = [name for name in ("stage", "etcd") if state.get(name)]
     lost = [_NEW_MACHINE] if inputs.get(_NEW_MACHINE) else []
+    if state.get(MACHINE) and inputs.get(MACHINE) != state[MACHINE]:
+        lost.append(MACHINE)
     identity = [name for name in _IDENTITY if not (name == "address" and has_moved(state, inputs))]
     return [*refreshed, *lost, *(name for name in identity if inputs.get(name) not in (state.get(name), UNKNOWN))]
 

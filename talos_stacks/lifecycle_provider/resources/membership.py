@@ -12,6 +12,7 @@ from talos_stacks.lifecycle.node.spec import HOLD
 from talos_stacks.lifecycle.node_removal import spec
 from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membership
+from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.lifecycle_provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.machine_identity import Roster
 from talos_stacks.pulumi_state import tokens
@@ -36,12 +37,19 @@ class MembershipResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
+        if inputs.get(spec.MACHINE_URN) is UNKNOWN:
+            from talos_stacks.lifecycle.node_removal.turn import require_turn  # slow to import
+
+            require_turn(state)
         self._remember(inputs)
+        adopted = [spec.MACHINE] if inputs.get(spec.MACHINE) and not state.get(spec.MACHINE) else []
         if inputs.get(HOLD):
-            return difference([])
+            return difference(adopted)
         reasons = spec.replacement_reasons(state, inputs)
         if not reasons and spec.has_moved(state, inputs):
-            return difference(["address"])
+            return difference(["address", *adopted])
+        if not reasons and adopted:
+            return difference(adopted)
         result = difference(reasons, PropertyDiffKind.UPDATE_REPLACE)
         result.delete_before_replace = True
         return result

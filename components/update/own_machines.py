@@ -1,0 +1,249 @@
+"""Let Pulumi take the steps of a program's own machines, before the rest of the update needs their addresses.
+
+A replacement usually creates the new machine here. The rollout then removes the old node and joins the new one, and
+Pulumi deletes the old machine last. A machine that is deleted first takes its Membership with it, which drains it.
+"""
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from contextlib import nullcontext
+from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+import pulumi
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.deployed.admin_credentials import admin_candidates
+from talos_stacks.deployed.state import DeployedState
+from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node_removal.spec import MACHINE, MACHINE_URN
+from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START
+from talos_stacks.pulumi_cli.invocation import is_partial_update
+from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
+from talos_stacks.pulumi_state.inputs import DEFAULTS
+from talos_stacks.topology import Node, Topology
+
+from ..inputs.given_topology import GivenTopology
+from ..inputs.plan import validation_error
+from ..nodes.rejections import Rejections
+from ..rollout.context import as_run_error
+from ..runtime.held_machines import MANUAL, HeldMachine, HeldMachines
+from ..runtime.plan_notes import log_note
+from ..runtime.sdk_patches import wait_for_dependencies
+
+if TYPE_CHECKING:
+    from ..rollout.machine_updates import MachineUpdates
+
+_LABELS = frozenset(("annotation", "description", "labels", "metadata", "tags", "tagsAll"))
+"""The inputs whose change stops no machine."""
+
+
+@dataclass(frozen=True)
+class NewMachines:
+    """The members whose machines are not the ones in their Memberships, by node name."""
+
+    replaced: frozenset[str] = frozenset()
+    gone: frozenset[str] = frozenset()
+    """Those whose old machine no longer exists."""
+
+
+def check_machines(given: GivenTopology, held: HeldMachines | None, topology: Topology, state: StateIndex) -> None:
+    """Raise ``pulumi.RunError`` unless the cluster can gate every change of its nodes' machines."""
+    memberships = state.recorded(tokens.MEMBERSHIP)
+    errors = []
+    for node in (*topology.nodes, *topology.retiring):
+        resource, path = given.machines.get(node.name), (*topology.place_of(node), "machine")
+        had_machine = node.name in memberships and memberships[node.name].inputs.get(MACHINE)
+        if resource is None and had_machine and not node.retire:
+            message = f"is missing, so Pulumi could delete the machine of {node.name} without a drain"
+            errors.append(Finding.at(path, NOTHING, message, "restore it, or remove the node's whole entry"))
+        elif resource and (problem := _find_problem(resource, given, held, topology)):
+            errors.append(Finding.at(path, resource.pulumi_resource_name, problem[0], f"{problem[1]} ({MANUAL})"))
+    if errors:
+        raise validation_error(errors)
+
+
+def _find_problem(
+    resource: pulumi.CustomResource, given: GivenTopology, held: HeldMachines | None, topology: Topology
+) -> tuple[str, str] | None:
+    machine = held.machines.get(resource) if held else None
+    if topology.platform.kind != "bare-metal" or topology.kubeadm:
+        return "needs the platform bare-metal, and no section `kubeadm`", "remove it, or change the topology"
+    if machine is None:
+        return "could be changed or replaced without a drain", "create it with opts=talos_stacks.machine_options()"
+    if machine.opts.replace_with:
+        return "has replace_with, so Pulumi could delete several machines at once", "remove that option"
+    if list(given.machines.values()).count(resource) > 1:
+        return "is also the machine of another node", "give each node its own"
+    return None
+
+
+def with_departed(values: Mapping[str, Any], stored: Mapping[str, Any] | None, state: StateIndex) -> Mapping[str, Any]:
+    """Return a topology with a retiring entry for each node that the program has dropped together with its machine."""
+    members = {name for name, item in state.recorded(tokens.MEMBERSHIP).items() if item.inputs.get(MACHINE)}
+    if not (members and stored):
+        return values
+    dropped = members - {entry.get("name") for entry in values["nodes"]}
+    entries = [{**entry, "retire": True, "hold": False} for entry in stored["nodes"] if entry.get("name") in dropped]
+    if not entries:
+        return values
+    # The program may have dropped what only those nodes used.
+    sections = {key: {**stored[key], **values.get(key, {})} for key in ("images", "roles", "zones") if key in stored}
+    return {**values, **sections, "nodes": [*values["nodes"], *entries]}
+
+
+class MachineSteps:
+    """Releases the held machines. ``topology`` may have stand-ins, so the gates use the addresses in the state."""
+
+    def __init__(
+        self, given: GivenTopology, held: HeldMachines, topology: Topology, deployed: DeployedState, state: StateIndex
+    ) -> None:
+        self._given, self._held, self._topology, self._deployed = given, held, topology, deployed
+        self._memberships = state.recorded(tokens.MEMBERSHIP)
+        nodes = (*topology.nodes, *topology.retiring)
+        self._members = [node for node in nodes if node.name in given.machines and node.name in self._memberships]
+        self._gone = {node.name for node in self._members if _has_lost_machine(self._memberships[node.name])}
+        self._gone |= deployed.replaced_nodes
+        self._replaced: set[str] = set()
+        self._is_serial = any(self._machine(node).is_deleted_first for node in self._members)
+        self._turn = asyncio.Lock()
+        self._rejections = Rejections("these machines cannot be changed, so their nodes were left as they are:")
+        self._addresses = {
+            node.name: asyncio.ensure_future(pulumi.Output.from_input(given.addresses[node.name]).future())
+            for node in self._members
+        }
+
+    async def run(self) -> NewMachines:
+        """Return once Pulumi has taken the step of each member's machine. Raises ``pulumi.RunError``."""
+        of_members = {self._given.machines[node.name] for node in self._members}
+        for resource, machine in self._held.machines.items():
+            if resource not in of_members:
+                machine.release()
+        running = [node for node in self._members if self._is_running(node)]
+        has_gates = bool(running) and not pulumi.runtime.is_dry_run()
+        with as_run_error(NotReady, OperationError):
+            unhealthy = await self._updates.find_unhealthy(running) if has_gates else frozenset()
+            first = [asyncio.create_task(self._take_step(node)) for node in self._members if node.name in unhealthy]
+            if first:  # Their change may be their repair. But their machines may depend on the others.
+                await asyncio.wait(first, timeout=HEAD_START)
+            await asyncio.gather(*first, *(self._take_step(it) for it in self._members if it.name not in unhealthy))
+            if has_gates:
+                await self._updates.confirm()
+        self._rejections.raise_any()
+        return NewMachines(frozenset(self._replaced), frozenset(self._replaced & self._gone))
+
+    @cached_property
+    def _updates(self) -> "MachineUpdates":
+        from ..rollout.machine_updates import MachineUpdates  # not needed in a preview
+
+        return MachineUpdates(self._topology, self._deployed, admin_candidates(self._deployed)[0], self._gone)
+
+    def _machine(self, node: Node) -> HeldMachine:
+        return self._held.machines[self._given.machines[node.name]]
+
+    def _is_running(self, node: Node) -> bool:
+        """Return whether the node's machine is part of a cluster that needs protection."""
+        return self._deployed.is_bootstrapped and node.name in self._deployed.joined - self._gone
+
+    async def _take_step(self, node: Node) -> None:
+        resource, machine = self._given.machines[node.name], self._machine(node)
+        stored = reveal(self._memberships[node.name].outputs)
+        self._held.handlers[resource.pulumi_resource_type, resource.pulumi_resource_name] = {
+            "before_create": partial(self._before_create, node),
+            "before_update": partial(self._before_update, node),
+            "after_update": lambda _: self._updates.finish(node) if self._is_running(node) else None,
+            "on_error": lambda _: self._updates.fail(node) if self._is_running(node) else None,
+        }
+        if self._is_serial:  # The turn must not go to a machine that waits for another.
+            await wait_for_dependencies(machine.props, machine.opts)
+        async with self._turn if self._is_serial else nullcontext():
+            may_delete = machine.is_deleted_first and not any(self._obstacles(node))
+            with _machine_turn(stored) if may_delete else nullcontext():
+                machine.release()
+                current = await resource.id.future()
+        if not (current or pulumi.runtime.is_dry_run()):
+            raise pulumi.RunError(f"{node.name}: its machine has failed, so no further node was changed")
+        if stored.get(MACHINE) not in (None, current):
+            self._replaced.add(node.name)
+        if pulumi.runtime.is_dry_run() and node.name in self._replaced:
+            await self._addresses[node.name]  # It may be an output that repeats an input of the machine.
+            self._reject(node, self._address_conflicts(node))
+
+    def _before_create(self, node: Node, _: pulumi.ResourceHookArgs) -> None:
+        if self._machine(node).is_deleted_first and self._memberships[node.name].inputs.get(MACHINE):
+            self._gone.add(node.name)
+        else:
+            self._reject(node, (*self._obstacles(node), *self._address_conflicts(node)))
+        self._replaced.add(node.name)
+
+    async def _before_update(self, node: Node, update: pulumi.ResourceHookArgs) -> None:
+        old, new = update.old_inputs or {}, update.new_inputs or {}
+        changed = {key for key in {*old, *new} - {DEFAULTS} if old.get(key) != new.get(key)}
+        if not self._is_running(node) or (changed and changed <= _LABELS):
+            return
+        if node.hold or node.retire:
+            key = "hold" if node.hold else "retire"
+            self._reject(node, [f"has `{key}`, but its machine would be updated; undo that change, or remove the key"])
+        elif pulumi.runtime.is_dry_run():
+            log_note(f"{node.name} is drained for the update of its machine, which may restart it")
+        else:
+            await self._updates.begin(node)
+
+    def _obstacles(self, node: Node) -> Iterator[str]:
+        """Yield why a node cannot do without its machine in this update. It continues a sentence after the name."""
+        if not self._is_running(node):
+            return
+        deployed, keep = self._deployed, "keep the machine, for example with ignore_changes"
+        if not self._memberships[node.name].inputs.get(MACHINE):
+            yield "gets its `machine` and a new machine at once; add that key in an update of its own"
+        if node.hold:
+            yield f"is held, but its machine would be replaced; {keep}, or remove its `hold`"
+        if is_partial_update(pulumi.get_stack()):
+            yield "would get a new machine, which takes a whole update; omit --target and --exclude"
+        is_endpoint = (
+            urlsplit(deployed.nodes[node.name].configuration.endpoint).hostname == deployed.addresses[node.name]
+        )
+        if is_endpoint and not self._has_fixed_address(node):
+            yield f"has the endpoint's address, which would go with its machine; {keep}, or first change `endpoint`"
+        control_planes = {name for name, applied in deployed.nodes.items() if applied.is_controlplane}
+        if control_planes == {node.name}:
+            yield f"is the only control plane, and has all etcd data; {keep}, or first add another control plane"
+        others = (self._replaced | self._gone) - {node.name}
+        if not self._machine(node).is_deleted_first:
+            others &= control_planes if node.is_controlplane else set()
+        if others:
+            yield (
+                f"would be replaced in the same update as {min(others)}, but an update replaces one control plane;"
+                " give the machines ignore_changes for that input, and replace each with `talos-stacks replace NODE`"
+            )
+
+    def _has_fixed_address(self, node: Node) -> bool:
+        """An address that is known before the machine's step does not come from that machine."""
+        address = self._addresses[node.name]
+        given = address.result() if address.done() else None
+        return self._deployed.addresses.get(node.name) in (given if isinstance(given, list) else [given])
+
+    def _address_conflicts(self, node: Node) -> Iterator[str]:
+        if self._is_running(node) and not self._machine(node).is_deleted_first and self._has_fixed_address(node):
+            yield (
+                "keeps its address, so its old and its new machine cannot run together; create the machine with"
+                " machine_options(ResourceOptions(delete_before_replace=True))"
+            )
+
+    def _reject(self, node: Node, reasons: Any) -> None:
+        self._rejections.reject(f"{node.name} {reason} ({MANUAL})" for reason in reasons)
+
+
+def _has_lost_machine(membership: StateResource) -> bool:
+    """A refresh that finds a machine deleted also removes the dependencies on it."""
+    urn = membership.input(MACHINE_URN)
+    return bool(urn) and not membership.replace_with and urn not in membership.dependencies
+
+
+def _machine_turn(membership: Mapping[str, Any]) -> Any:
+    from talos_stacks.lifecycle.node_removal.turn import machine_turn  # slow to import
+
+    return machine_turn(membership)

@@ -1,0 +1,78 @@
+"""Turn a cluster's arguments into its plan. Outputs and the program's own machines need the state for that."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import cached_property
+from typing import Any
+
+import pulumi
+
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state.program_topology import stored_topology
+
+from ..inputs.cluster_args import ClusterArgs, load_topology, read_given
+from ..inputs.plan import Plan, default_config, prepare, read_secrets_source
+from ..inputs.project_folder import use_project_folder
+from ..runtime.registry import current_program
+from ..runtime.sdk_patches import require_pulumi_version, resolve_depends_on
+from .checks import Previous, StateReaders, read_previous
+from .own_machines import MachineSteps, check_machines, with_departed
+from .own_parts import with_own_parts
+
+
+class Planning:
+    """The constructor does what is possible before the cluster is registered. Both steps raise ``pulumi.RunError``."""
+
+    def __init__(self, args: ClusterArgs, opts: pulumi.ResourceOptions | None) -> None:
+        self._args, self._opts, self._config = args, opts, args.config or default_config()
+        use_project_folder(args.folder)
+        self._given = given = read_given(args.topology)
+        self._held = current_program().machines
+        # A draft of all checks keeps an update from changing a machine for a topology that it then rejects.
+        if given.is_plain or (given.machines and not pulumi.runtime.is_dry_run()):
+            self.topology, self.secrets_source = self.draft.topology, self.draft.secrets_source
+        else:
+            require_pulumi_version()
+            self.topology = load_topology(args.topology)
+            source = read_secrets_source(self.topology, self._config)
+            self.secrets_source = args.secrets._args.source if args.secrets else source
+        self.options = opts
+        """The options of the cluster's component. It cannot wait for a machine that waits for its state."""
+        if self._held and opts:
+            self.options = opts._copy()
+            self.options.depends_on = None
+
+    @cached_property
+    def draft(self) -> Plan:
+        """The plan with a stand-in for every Output."""
+        return with_own_parts(self._args.validate(opts=self._opts), self._args.secrets, self._args.images)
+
+    async def finish(self, readers: StateReaders) -> tuple[Plan, Previous]:
+        """Wait for the state, for the steps of the program's machines, and for the Outputs."""
+        previous = await read_previous(self.topology, self.secrets_source, readers)
+        given, state = self._given, StateIndex(previous.resources)
+        stored = stored_topology(state)
+        previous = await self._change_machines(previous, stored, state)
+        settings = await given.resolve(stored)
+        values = with_departed(settings.values, stored, state)
+        if given.is_plain and values is settings.values:
+            plan = self.draft
+        else:
+            plan = prepare(self._config, topology=values, opts=self._opts, unknown=settings.unknown)
+            plan = with_own_parts(plan, self._args.secrets, self._args.images)
+            readers.addresses.use(plan.topology)
+        postponed = await resolve_depends_on(self._opts) if self._held and self._opts else ()
+        return replace(plan, dependencies={*settings.resources, *postponed}, machines=given.machines), previous
+
+    async def _change_machines(
+        self, previous: Previous, stored: Mapping[str, Any] | None, state: StateIndex
+    ) -> Previous:
+        given, topology = self._given, self.topology
+        draft = given.draft(stored).values if stored else {}
+        if draft and (values := with_departed(draft, stored, state)) is not draft:
+            topology = load_topology(values)
+        check_machines(given, self._held, topology, state)
+        if self._held is None:
+            return previous
+        new = await MachineSteps(given, self._held, topology, previous.deployed, state).run()
+        return replace(previous, deployed=replace(previous.deployed, new_machines=new.replaced, lost_machines=new.gone))
