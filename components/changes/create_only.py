@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import NOTHING, Finding
 
 from .change import StackChange
 
@@ -22,13 +22,14 @@ def check_imported_secrets(change: StackChange) -> Iterator[Finding]:
         return
     imported = change.secrets_source.ca_certificates if change.secrets_source else frozenset()
     deployed = change.state.ca_certificates
-    if deployed and not imported <= deployed:
-        yield Finding.at(
-            ("secrets", "importFrom"),
-            change.topology.secrets.import_from,
-            "has different CAs than this cluster, which keeps its own secrets: nothing is imported",
-            "remove the key, or set it to the secrets that this cluster was created with",
-        )
+    if not deployed or imported <= deployed:
+        return
+    message = "has different CAs than this cluster, which keeps its own secrets: nothing is imported"
+    if name := change.topology.secrets.import_from:
+        hint = "remove the key, or set it to the secrets that this cluster was created with"
+        yield Finding.at(("secrets", "importFrom"), name, message, hint)
+    else:
+        yield Finding.at(("MachineSecretsArgs", "from_pki"), NOTHING, message, "pass None, or the cluster's own PKI")
 
 
 def check_bootstrap_node(change: StackChange) -> Iterator[Finding]:

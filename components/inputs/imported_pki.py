@@ -47,6 +47,17 @@ def kubernetes_ca(source: SecretsSource | None, deployed: DeployedState, state: 
     return source.kubernetes_ca if source else None
 
 
+def require_stored_pki(source: SecretsSource | None, deployed: DeployedState, state: StateIndex) -> None:
+    """Raise ``pulumi.RunError`` if a failed first update has stored another CA, with which the cluster would start."""
+    if not (source and source.kubernetes_ca and deployed.is_from_pki) or deployed.is_bootstrapped:
+        return
+    stored = kubernetes_ca(None, DeployedState(), state)
+    if stored and stored.crt != source.kubernetes_ca.crt:
+        message = "the PKI has another ca.crt than the secrets that an unfinished first update has stored"
+        hint = "to start over with this PKI, run `talos-stacks destroy`; to keep the stored secrets, remove the PKI"
+        raise validation_error([f"{message}; {hint}"])
+
+
 async def check_endpoint(
     topology: Topology, ca: KeyPair | None, deployed: DeployedState, replaced: Set[str] = frozenset()
 ) -> None:

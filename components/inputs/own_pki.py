@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 from os.path import isdir
 from pathlib import Path
+from typing import Any
 
 import pulumi
 
@@ -29,7 +30,8 @@ def read_pki(pki: PkiInput) -> SecretsSource:
     """Wait for the PKI, and validate it. The result has no secrets while a preview does not know a file."""
     if isinstance(pki, str | Path):
         return _read_folder(project_folder() / pki)
-    output = pulumi.Output.from_input(dict(pki) if isinstance(pki, Mapping) else pki)
+    value: Any = dict(pki) if isinstance(pki, Mapping) else pki  # Pulumi waits only for the values of a dict.
+    output = pulumi.Output.from_input(value)
     if not run_blocking(output.is_known()):
         if not pulumi.runtime.is_dry_run():
             hint = "run an update that includes the resources that provide the files"

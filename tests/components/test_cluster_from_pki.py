@@ -10,16 +10,18 @@ import pulumi
 import pytest
 import yaml
 from talos_stacks.components.bring_up_steps import BringUpSteps
+from talos_stacks.components.inputs.imported_pki import require_stored_pki
 from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 from talos_stacks.components.rollout import kubeadm_admins
+from talos_stacks.components.state.previous import PreviousState
 from talos_stacks.components.update.unfinished_update import StoredUpdate
 
 from talos_stacks import Cluster, ClusterArgs, MachineSecrets, MachineSecretsArgs
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.health.reconfigure import RECONFIGURE
-from talos_stacks.machinery import read_secrets_yaml
-from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
+from talos_stacks.machinery import generate_secrets, read_secrets_yaml
+from talos_stacks.machinery.secrets import encode_pem, to_properties, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki, pack
 from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -106,6 +108,18 @@ async def test_first_source_decides_whether_machines_are_blank_also_after_an_int
 
 def test_update_that_was_killed_before_it_marked_its_secrets_resumes():
     assert is_blank(DeployedState(has_imported_secrets=True).with_import_of(TOPOLOGY, is_pki=True))
+
+
+def test_resumed_first_update_does_not_start_with_another_ca_than_that_of_the_pki(monkeypatch):
+    outputs = {"machineSecrets": to_properties(generate_secrets("v1.6"))}
+    entry = {"urn": f"urn:pulumi:a::b::{tokens.SECRETS}::c", "type": tokens.SECRETS, "outputs": outputs}
+    monkeypatch.setattr(PreviousState, "resources", [entry])
+    secrets = {"talos-stacks:machineSecrets": pack(pki())}
+    assert "another ca.crt" in rejection(lambda: Cluster("mine", ClusterArgs(STACK)), secrets=secrets)
+    source = secrets_source(TOPOLOGY, Path(), {"machineSecrets": pack(pki())})
+    require_stored_pki(source, DeployedState(is_from_pki=True, is_bootstrapped=True), StateIndex([entry]))
+    outputs["machineSecrets"] = to_properties(read_secrets_yaml(source.text))
+    preview(STACK, machineSecrets=pack(pki()))
 
 
 @pytest.mark.parametrize("state", [DeployedState(is_bootstrapped=True), DeployedState(kubeadm_control_planes={"old"})])

@@ -33,6 +33,9 @@ NOT_REACHED = {
     "It needs a change of taints, as in components/rollout/test_drift.py": (
         "talos_stacks/clients/kubernetes/nodes.py::patch",
     ),
+    "It needs a kubeadm PKI, as in components/test_cluster_from_pki.py": (
+        "components/rollout/kubeadm_admins.py::bind_kubeadm_admins",
+    ),
     "It only records that the preflight has passed": ("components/rollout/migration_preflight.py::require_preflight",),
 }
 """The functions with a changing call that no operation of the table makes while all of its calls work."""
