@@ -9,7 +9,7 @@ from typing import Any
 import pulumi
 
 from .registry import current_program
-from .sdk_patches import when_program_returns
+from .sdk_patches import wait_for_hooks, when_program_returns
 
 MANUAL = "docs/how-to/own-machines.md"
 Handler = Callable[[Any], Awaitable[object] | None]
@@ -87,6 +87,7 @@ class HeldMachines:
 
     def _fail_unreleased(self, error: BaseException | None) -> None:
         """The SDK would wait for them forever. It reports their error in place of the program's."""
+        wait_for_hooks(self.hooks)  # The first error ends the run.
         unused = pulumi.RunError(f"a resource has machine_options(), but the program creates no Cluster ({MANUAL})")
         for machine in self.machines.values():
             if not machine.released.done():

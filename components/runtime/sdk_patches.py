@@ -133,6 +133,12 @@ def when_program_returns(action: Callable[[BaseException | None], None]) -> None
     root._finish = act_and_finish
 
 
+def wait_for_hooks(binding: pulumi.ResourceHookBinding) -> None:
+    """Return once each hook's server has started. gRPC crashes the process if the SDK stops a server that starts."""
+    hooks = (hook for hooks in vars(binding).values() for hook in hooks or ())
+    run_blocking(asyncio.gather(*(hook._registered for hook in hooks), return_exceptions=True))
+
+
 async def resolve_depends_on(opts: pulumi.ResourceOptions) -> set[pulumi.Resource]:
     """Return the resources in ``depends_on``, once Pulumi has taken their steps and those of their children."""
     await _depends_on._resolve_depends_on_urns(opts._depends_on_list())
