@@ -160,6 +160,19 @@ def test_pki_of_a_program_gets_the_same_check():
     assert not any(request.custom for request in run_program(program, has_endpoint=True).requests.values())
 
 
+def test_endpoint_that_is_an_output_is_checked_once_it_is_known(monkeypatch):
+    monkeypatch.setattr(address_map, "resolve", resolve := Mock(side_effect=address_map.resolve))
+
+    def program():
+        stack = STACK | {"secrets": {"generate": True}, "endpoint": pulumi.Output.from_input(STACK["endpoint"])}
+        secrets = MachineSecrets("own", MachineSecretsArgs.from_pki(stack, pki()))
+        resolve.assert_not_called()
+        with pytest.raises(pulumi.RunError, match="kubeadm: is missing"):
+            Cluster("mine", ClusterArgs(stack, secrets=secrets))
+
+    run_program(program, has_endpoint=True)
+
+
 def test_ca_in_the_state_overrides_the_source():
     outputs = {"machineSecrets": to_properties(secrets())}
     state = StateIndex([{"urn": f"urn:pulumi:a::b::{tokens.SECRETS}::c", "type": tokens.SECRETS, "outputs": outputs}])
