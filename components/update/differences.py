@@ -5,18 +5,27 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.deployed.differences import DesiredConfigs, find_differences
+from talos_stacks.deployed.differences import DesiredConfigs, find_differences, unconfigured_members
+from talos_stacks.deployed.pending import PendingChanges
+from talos_stacks.deployed.planning import compare_nodes
 from talos_stacks.machinery import ConfigError
 from talos_stacks.program_report import ProgramReport, is_report_requested, send
+from talos_stacks.program_report.differences import Differences
 
+from ..inputs.stored_topology import topology_output
 from .checks import CheckedChange
 from .shared import SharedResources, config_of
 
 
 def report_differences(change: CheckedChange, shared: SharedResources) -> None:
-    """Report the differences once the configs are generated. A preview with an unknown config reports none."""
+    """Report the differences once the configs are generated. The command can read only a stack file's topology."""
     plan, deployed = change.plan, change.previous.deployed
-    if not (deployed.nodes and pulumi.runtime.is_dry_run() and is_report_requested()):
+    if not (pulumi.runtime.is_dry_run() and is_report_requested()):
+        return
+    if topology_output(plan):  # The next report replaces this one, unless a config stays unknown.
+        cluster = compare_nodes(PendingChanges(plan.topology, deployed), unconfigured_members(deployed))
+        send(ProgramReport(differences=Differences(cluster, has_configs=False)))
+    if not deployed.nodes:
         return
     held = {node.name: config_of(node, plan, shared.secrets) for node in plan.topology.held}
     configs = {name: config for name, config in (held | dict(shared.configs)).items() if name in deployed.nodes}

@@ -21,6 +21,7 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.spec import MACHINE, MACHINE_URN
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START
+from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
 from talos_stacks.pulumi_state.inputs import DEFAULTS
@@ -189,6 +190,7 @@ class MachineSteps:
             self._reject(node, [f"has `{key}`, but its machine would be updated; undo that change, or remove the key"])
         elif pulumi.runtime.is_dry_run():
             log_note(f"{node.name} is drained for the update of its machine, which may restart it")
+            send(ProgramReport(machine_updates=[node.name]))
         else:
             await self._updates.begin(node)
 

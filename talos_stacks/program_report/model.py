@@ -90,6 +90,8 @@ class ProgramReport:
     """None in an update. With the stack file's topology, also before the first config and while one is unknown."""
     growing: Sequence[str] = ()
     """The nodes that need a reboot to fill a larger disk."""
+    machine_updates: Sequence[str] = ()
+    """The nodes that are drained before the rollout, for an update of a machine that the program has created."""
     rejoining_first: Sequence[str] = ()
     """The nodes that have lost their machines, and rejoin before any healthy node changes."""
     joining_before_upgrades: Sequence[str] = ()

@@ -44,6 +44,13 @@ def test_destroy_keeps_protection_of_user_resources():
     assert state.protected_urns(StateIndex([*ours, *kept])) == [entry["urn"] for entry in ours]
 
 
+def test_destroy_unprotects_only_the_secrets_that_the_cluster_was_given():
+    given, other = (resource(f"{owner}${SECRETS}", protect=True) for owner in ("a:b:Given", "a:b:Other"))
+    resources = [given, other, resource(CLUSTER, dependencies=[given["urn"]])]
+    assert state.protected_urns(StateIndex(resources)) == [given["urn"]]
+    assert state.protected_urns(StateIndex([given, other])) == []  # Nothing would reset the nodes that trust them.
+
+
 def test_declaring_the_plugin_marks_a_project(tmp_path):
     (tmp_path / "Pulumi.yaml").write_text("name: infra\nruntime: python\n")
     assert not is_project(tmp_path)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.program_report.differences import ClusterDifference, ConfigChange
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology.platforms import PLATFORMS
@@ -40,7 +40,10 @@ def plan_of(
             nodes[name] = replace(nodes[name], is_deployed=False)
     for name, change in (edited or {}).items():
         nodes[name] = replace(nodes[name], running_config=change)
-    return plan_rollout(replace(cluster, nodes=nodes), facts)
+    plan = plan_rollout(replace(cluster, nodes=nodes), facts)
+    own = dict.fromkeys(digest.report.machine_updates, (RolloutStep(StepKind.MACHINE, drains=True, reboots=True),))
+    steps = {name: (*own.get(name, ()), *plan.steps.get(name, ())) for name in nodes}
+    return replace(plan, steps={name: node_steps for name, node_steps in steps.items() if node_steps})
 
 
 def removed_nodes(digest: PulumiPreview) -> frozenset[str]:
@@ -73,6 +76,8 @@ def _selected_steps(digest: PulumiPreview, cluster: ClusterDifference) -> set[tu
 
 
 def _machine_changes(steps: Iterable[PreviewStep], cluster: ClusterDifference) -> dict[str, bool]:
+    if cluster.platform == "bare-metal":  # Any VM is the program's own, even if it has the type of a platform's.
+        return {}
     causes = PLATFORMS[cluster.platform].reboots
     updates = (step for step in steps if step.is_machine_update)
     return {step.name: bool(reboot_causes(step.old_inputs, step.new, causes, step.old)) for step in updates}
