@@ -34,7 +34,7 @@ def flat(text):
 @pytest.fixture
 def lab(tmp_path):
     lab = OwnMachines(tmp_path)
-    lab.configure(controlPlanes=1)
+    lab.configure(controlPlanes=1, cloud=True)
     lab.start()
     yield lab
     lab.down()
