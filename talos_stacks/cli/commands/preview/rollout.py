@@ -1,6 +1,6 @@
 """Add to the differences what only the steps of a Pulumi preview show: replacements, VM changes and the targets."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
@@ -28,7 +28,7 @@ def plan_of(
     moves_back = {(name, StepKind.MOVE) for name in digest.report.found.addresses}  # Pulumi never stored the move.
     facts = UpdateFacts(
         replaced={step.name for step in digest.steps if step.kind == "Membership" and step.op == "replace"},
-        machines=_missed_machine_changes(digest, cluster) | _machine_changes(digest.steps, cluster),
+        machines=_missed_machine_changes(digest, cluster) | _machine_changes(digest, cluster),
         is_partial=digest.is_partial,
         selected=_selected_steps(digest, cluster) | moves_back,
         growing=set(digest.report.growing),
@@ -75,11 +75,11 @@ def _selected_steps(digest: PulumiPreview, cluster: ClusterDifference) -> set[tu
     return selected
 
 
-def _machine_changes(steps: Iterable[PreviewStep], cluster: ClusterDifference) -> dict[str, bool]:
-    if cluster.platform == "bare-metal":  # Any VM is the program's own, even if it has the type of a platform's.
-        return {}
+def _machine_changes(digest: PulumiPreview, cluster: ClusterDifference) -> dict[str, bool]:
     causes = PLATFORMS[cluster.platform].reboots
-    updates = (step for step in steps if step.is_machine_update)
+    updates = (
+        step for step in digest.steps if step.is_machine_update and step.name not in digest.report.machine_updates
+    )
     return {step.name: bool(reboot_causes(step.old_inputs, step.new, causes, step.old)) for step in updates}
 
 
