@@ -1,0 +1,155 @@
+"""Day two of a cluster whose program creates the machines with another provider, with plain `pulumi`."""
+
+from itertools import pairwise
+
+import pytest
+
+from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
+from tests.e2e.support.killing import kill_and_recover
+from tests.e2e.support.own_machines import OwnMachines
+from tests.versions import NEXT_TALOS_PATCH
+
+pytestmark = pytest.mark.stack
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    """A cluster that boots disk images, with Ceph on its worker. Each test that uses it builds on the one before."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("LAB_STORAGE", "rook-ceph")
+        lab = OwnMachines(tmp_path_factory.mktemp("own"))
+        lab.configure(cloud=True)
+        with lab.deployed():
+            yield lab
+
+
+def when(entries, machine, event):
+    """Return the number of a machine's first event of a kind. Any member may record that another has left etcd."""
+    numbers = [it["n"] for it in entries if it["event"] == event and it.get("member", it["machine"]) == machine]
+    assert numbers, f"{machine} has no event {event}"
+    return numbers[0]
+
+
+def machines_with(entries, event):
+    return sorted(entry["machine"] for entry in entries if entry["event"] == event)
+
+
+def assert_one_at_a_time(outages):
+    assert all(earlier_end < later_start for (_, earlier_end), (later_start, _) in pairwise(sorted(outages))), outages
+
+
+def assert_retired(entries, machine):
+    drained = when(entries, machine, "node-cordoned")
+    deleted = when(entries, machine, "deleted")
+    assert drained < when(entries, machine, "reset") < deleted
+    if machine.startswith("cp-"):
+        assert drained < when(entries, machine, "etcd-left") < deleted
+    assert machines_with(entries, "pods-killed") == []
+
+
+def assert_replaced(entries, old, new):
+    assert_retired(entries, old)
+    assert when(entries, new, "registered") < when(entries, old, "node-cordoned")
+    assert when(entries, old, "reset") < when(entries, new, "configuration")
+    assert when(entries, new, "kubelet-joined") < when(entries, old, "deleted")
+    if old.startswith("cp-"):
+        assert when(entries, old, "etcd-left") < when(entries, new, "etcd-voting") < when(entries, old, "deleted")
+
+
+def assert_converged(lab, *machines):
+    """Assert that these are the only machines, that each runs its node, and that a preview has no changes."""
+    assert sorted(lab.machines()) == sorted(machines)
+    assert lab.members() == {machine.rpartition(".")[0]: machine for machine in machines}
+    assert lab.journal("violation") == []
+    assert lab.steps() == {}
+
+
+@pytest.mark.smoke
+def test_control_plane_machine_is_replaced_and_worker_is_removed(tmp_path):
+    lab = OwnMachines(tmp_path)
+    lab.configure(workers=2)
+    with lab.deployed():
+        lab.change("cp-2", image="second")
+        assert_replaced(lab.apply(), "cp-2.1", "cp-2.2")
+
+        lab.configure(workers=1)
+        assert_retired(lab.apply(), "worker-2.1")
+        assert_converged(lab, "cp-1.1", "cp-2.2", "cp-3.1", "worker-1.1")
+
+
+def test_new_cluster_previews_without_changes(lab):
+    assert_converged(lab, "cp-1.1", "cp-2.1", "cp-3.1", "worker-1.1")
+
+
+def test_added_worker_disturbs_no_other_node(lab):
+    lab.configure(workers=2)
+    entries = lab.apply()
+    assert machines_with(entries, "node-cordoned") == []
+    assert set(machines_with(entries, "reboot")) <= {"worker-2.1"}
+    assert_converged(lab, "cp-1.1", "cp-2.1", "cp-3.1", "worker-1.1", "worker-2.1")
+
+
+def test_talos_is_upgraded_on_the_same_machines(lab):
+    machines = list(lab.machines())
+    lab.configure(talos=NEXT_TALOS_PATCH)
+    assert machines_with(lab.apply(), "pods-killed") == []
+    assert {machine["talos"] for machine in lab.machines().values()} == {NEXT_TALOS_PATCH}
+    assert_converged(lab, *machines)
+
+
+def test_labels_drain_no_node(lab):
+    lab.change("all", labels={"team": "platform"})
+    assert machines_with(lab.apply(), "node-cordoned") == []
+
+
+def test_machines_are_drained_and_resized_one_at_a_time(lab):
+    machines = sorted(lab.machines())
+    lab.change("all", size="large")
+    entries = lab.apply()
+    assert machines_with(entries, "power-off") == machines
+    assert machines_with(entries, "pods-killed") == []
+    outages = [(when(entries, name, "node-cordoned"), when(entries, name, "node-uncordoned")) for name in machines]
+    for name, (start, end) in zip(machines, outages, strict=True):
+        assert start < when(entries, name, "power-off") < when(entries, name, "kubelet-joined") < end, name
+    assert_one_at_a_time(outages)
+    assert_converged(lab, *machines)
+
+
+def test_first_control_plane_machine_is_replaced(lab):
+    lab.change("cp-1", image="second")
+    assert_replaced(lab.apply(), "cp-1.1", "cp-1.2")
+    assert lab.machines()["cp-1.2"]["talos"] == NEXT_TALOS_PATCH
+    assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.1", "worker-1.1", "worker-2.1")
+
+
+def test_two_workers_are_replaced_one_at_a_time(lab):
+    lab.change("worker-1", image="second")
+    lab.change("worker-2", disk="first")  # the ID of the new Disk is unknown in the preview
+    entries = lab.apply()
+    outages = []
+    for old, new in (("worker-1.1", "worker-1.2"), ("worker-2.1", "worker-2.2")):
+        assert_replaced(entries, old, new)
+        outages.append((when(entries, old, "node-cordoned"), when(entries, new, "kubelet-joined")))
+    assert_one_at_a_time(outages)
+    assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.1", "worker-1.2", "worker-2.2")
+
+
+def test_node_is_retired_before_its_machine_is_deleted(lab):
+    lab.configure(workers=1)
+    assert_retired(lab.apply(), "worker-2.2")
+    assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.1", "worker-1.2")
+
+
+def test_interrupted_replacement_is_resumed(lab):
+    start = len(lab.journal())
+    lab.change("cp-3", image="second")
+    kill_and_recover(lab, "etcd-left")
+    lab.apply()
+    assert_replaced(lab.journal()[start:], "cp-3.1", "cp-3.2")
+    assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.2", "worker-1.2")
+
+
+def test_destroy_deletes_every_machine(lab):
+    lab.pulumi("destroy", "--yes", "--skip-preview", "--ignore-protect")
+    assert (lab.machines(), lab.state()) == ({}, [])
+    assert {entry["invariant"] for entry in lab.journal("violation")} <= {QUORUM, TWO_DOWN}  # all are reset at once
