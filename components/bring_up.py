@@ -12,7 +12,7 @@ from .machines import Platform
 from .outputs.kubernetes_providers import guard_kubeconfig
 from .outputs.oidc_kubeconfig import oidc_kubeconfig
 from .outputs.public_kubeconfig import public_kubeconfig
-from .outputs.unknown import NewCredentials, new_cas
+from .outputs.unknown import NewCredentials, hiding_substitutes, new_cas
 from .runtime.sdk_patches import stand_for
 from .update.cluster_update import update_for
 from .update.differences import report_differences
@@ -55,6 +55,7 @@ class BringUp(pulumi.ComponentResource):
         stand_for(self, update.readers.bring_up)
         change, shared, machines = update.change, args.platform._shared, args.platform._machines
         topology, previous, secrets = change.plan.topology, change.previous, shared.secrets
+        self._transformations = [*self._transformations, *hiding_substitutes(topology)]
         report_differences(change, shared)
         steps = BringUpSteps(self, step_args(change, shared, machines), opts.depends_on if opts else None)
         self._credentials = secrets.credentials

@@ -31,6 +31,7 @@ from .changes.node_removal import replacement_hooks
 from .config_apply import ConfigApplyArgs, apply_config
 from .inputs.plan import Plan, filled_bootstrap_manifests
 from .nodes.base import ProvisionedNode, SecretInputs
+from .outputs.unknown import hide_substitutes
 from .relay.endpoints import RelayEndpoints
 from .relay.recovery import Recovery
 from .relay.server import Relay
@@ -456,7 +457,9 @@ class BringUpSteps:
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._args.topology
         nodes = self._addresses((*topology.controlplanes, *topology.workers))
-        values = pulumi.Output.all(self._args.credentials, talosctl_endpoints(topology), nodes)
+        values = pulumi.Output.all(
+            self._args.credentials, hide_substitutes(topology, talosctl_endpoints(topology)), nodes
+        )
         return pulumi.Output.secret(values.apply(partial(_render_talosconfig, topology.name)))
 
     def _addresses(self, nodes: Iterable[Node]) -> pulumi.Output[list[str]]:

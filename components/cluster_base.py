@@ -20,6 +20,7 @@ from .inputs.plan import Plan
 from .machine_secrets import MachineSecretsArgs
 from .nodes.base import FoundationNetwork
 from .outputs.health import when_healthy
+from .outputs.unknown import hide_substitutes
 from .runtime.interruption import warn_when_interrupted
 from .runtime.providers import talos_provider
 from .runtime.registry import current_program
@@ -59,7 +60,7 @@ class ClusterBase(GuardedComponent, ABC):
     """
 
     topology: Topology
-    """The validated topology."""
+    """The validated topology. In a preview, it has substitutes for the Outputs in its ``unknown``."""
     secrets_args: MachineSecretsArgs
     """The arguments of ``MachineSecrets`` that the topology asks for."""
     images_args: BootImagesArgs
@@ -99,7 +100,7 @@ class ClusterBase(GuardedComponent, ABC):
             readers = self._register(name, planning, args)
             previous = run_blocking(read_previous(plan.topology, plan.secrets_source, readers))
             raise state_check_result(describe_unplannable(plan, previous))
-        network = _foundation_network(planning.topology)
+        network = None if planning.topology.unknown else _foundation_network(planning.topology)
         readers = self._register(name, planning, args)
         run_blocking(self._check(planning, readers, args, network))
         self._set_outputs(self.compose(args))
@@ -138,12 +139,14 @@ class ClusterBase(GuardedComponent, ABC):
     ) -> None:
         await self.check_transforms(lambda: cluster_samples(planning.topology, readers.state.resources))
         plan, previous = await planning.finish(readers)
+        if planning.topology.unknown:  # The foundation checks the values of the Outputs.
+            network = _foundation_network(plan.topology)
         change = await check_update(self, plan, readers, previous)
         warn_when_interrupted()
         self.topology = topology = change.plan.topology
         self.secrets_args, self.images_args = secrets_args(change), images_args(change)
-        self.nodes = pulumi.Output.from_input(_node_table(change.plan))
-        self.endpoint = pulumi.Output.from_input(topology.endpoint.url)
+        self.nodes = pulumi.Output.from_input(hide_substitutes(topology, _node_table(change.plan)))
+        self.endpoint = pulumi.Output.from_input(hide_substitutes(topology, topology.endpoint.url))
         provider = talos_provider("talos", topology.image_factory, self)
         self._providers = {**self._providers, provider.package: provider}  # for the parts to inherit
         self._update = ClusterUpdate(self, change, readers, provider, network, args.secrets)

@@ -18,6 +18,7 @@ from talos_stacks.topology.claims import duplicate_claims, duplicate_foundation_
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation, load_foundation
+from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 
 T = TypeVar("T", Topology, Foundation)
 
@@ -34,7 +35,12 @@ class Validation:
 
 
 def validate_stack(
-    raw_cluster: object, project: Path, secrets: Mapping[str, str | None], *, stack: str = ""
+    raw_cluster: object,
+    project: Path,
+    secrets: Mapping[str, str | None],
+    *,
+    stack: str = "",
+    unknown: UnknownValues = ALL_KNOWN,
 ) -> Validation:
     """Validate a stack file's ``cluster`` value, its patches and the other files that it names in ``project``.
 
@@ -43,7 +49,10 @@ def validate_stack(
     """
     certain, doubtful = _misplaced_in_data(raw_cluster, project)
     try:
-        plan, errors = make_plan(raw_cluster, patches=project / "patches", stack=stack), list[Finding]()
+        plan, errors = (
+            make_plan(raw_cluster, patches=project / "patches", stack=stack, unknown=unknown),
+            list[Finding](),
+        )
     except PlanError as error:
         if error.plan is None:
             return Validation(None, with_misplaced([*certain, *doubtful], error.findings))
@@ -66,7 +75,7 @@ def find_conflicts(topology: Topology, project: Path) -> Iterator[Finding]:
         return [load(cluster.values, stack=name) for cluster in stackfile.read_clusters(name, project)]
 
     for _, other in _of_other_stacks(topology.name, topology.stack, project, clusters):
-        yield from duplicate_claims(topology, other)
+        yield from topology.unknown.certain(duplicate_claims(topology, other))
 
 
 def find_foundation_conflicts(foundation: Foundation, stack: str, project: Path) -> Iterator[Finding]:

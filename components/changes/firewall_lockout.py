@@ -14,6 +14,8 @@ def check_firewall_lockout(topology: Topology) -> list[str]:
     if topology.platform.port_forward_mode:  # The nodes see this host's public address, which it may not know.
         return []
     allowed = (*topology.network.nodes, *topology.firewall.talos_api)
+    if any(map(topology.unknown.is_in, (*allowed, *topology.talosconfig_endpoints))):
+        return []
     sources = {source: node for node in topology.controlplanes if (source := source_address(node.address)) is not None}
     return [
         f"firewall.talosApi: does not include {source}, this host's address toward {node.name}: once the firewall is"

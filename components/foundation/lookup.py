@@ -49,7 +49,7 @@ async def check_cluster_fits(topology: Topology, own: Foundation | None) -> Outp
         hint = "add talos-stacks:foundation to the stack file, or name another stack"
         missing = Finding.at(("platform", "foundation"), stack, "is this stack, which has no foundation", hint)
         raise validation_error([str(missing)])
-    if mismatches := list(foundation_mismatches(topology, foundation)):
+    if mismatches := topology.unknown.certain(foundation_mismatches(topology, foundation)):
         raise validation_error(map(str, mismatches))
     return outputs
 

@@ -1,10 +1,12 @@
 """The arguments of the Cluster component, and the forms that a topology can take."""
 
-from collections.abc import Mapping, Sequence
+import inspect
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, is_dataclass
+from functools import cache, cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, cast
 
 import pulumi
 
@@ -14,8 +16,9 @@ from talos_stacks.topology.inputs import TopologyArgs
 
 from ..runtime.plain_hints import address_messages
 from ..runtime.sdk_patches import require_pulumi_version
-from .given_topology import GivenTopology
+from .given_topology import GivenTopology, Settings
 from .plan import Plan, default_config, prepare, read_config_object, validation_error, with_shared_settings
+from .program_secrets import ProgramSecrets
 from .project_folder import use_project_folder
 
 if TYPE_CHECKING:
@@ -33,7 +36,7 @@ class ClusterArgs:
     """The arguments of ``Cluster``."""
 
     topology: TopologyInput
-    """The desired cluster. Its names and counts are plain values, and most others can be a ``pulumi.Output``."""
+    """The desired cluster. Its addresses, host names, network IDs and `data` can be Outputs."""
     config: pulumi.Config | None = None
     """The config namespace with the platform's credentials and the secrets that patches use.
 
@@ -45,6 +48,8 @@ class ClusterArgs:
     """The machine secrets, if the program creates them itself. A deployed cluster cannot change to others."""
     images: "BootImages | None" = field(default=None, kw_only=True)
     """The boot images, if the program creates them itself, for example to boot its own machines from them."""
+    config_secrets: Mapping[str, pulumi.Input[str]] = field(default_factory=dict, kw_only=True, repr=False)
+    """Secrets for patches and the platform, by their keys in ``config``, whose values they override."""
     _plan: Plan | None = field(default=None, init=False, repr=False, compare=False)
 
     @classmethod
@@ -66,10 +71,15 @@ class ClusterArgs:
         use_project_folder(self.folder)
         return (self._plan.topology if self._plan else load_topology(self.topology)).name
 
+    @cached_property
+    def _config(self) -> ProgramSecrets:
+        return ProgramSecrets(self.config or default_config(), self.config_secrets)
+
     def validate(self, *, opts: pulumi.ResourceOptions | None = None, other_errors: Sequence[str] = ()) -> Plan:
         """Run every check that does not need the Pulumi state, and render the patches. The result is cached.
 
         ``Cluster`` calls this. Call it earlier to fail before your own resources are registered.
+        It does not wait for Outputs, so the plan has substitutes for them, and their checks are left to ``Cluster``.
 
         Args:
             opts: The cluster's resource options. A provider in them replaces the platform's credentials.
@@ -80,7 +90,7 @@ class ClusterArgs:
         if self._plan and not other_errors:
             return self._plan
         require_pulumi_version()
-        given, config = read_given(self.topology), self.config or default_config()
+        given, config = read_given(self.topology), self._config
         draft = given.draft()
         plan = prepare(
             config, other_errors, topology=draft.values, opts=opts, unknown=draft.unknown, is_draft=not given.is_plain
@@ -91,10 +101,15 @@ class ClusterArgs:
 
 def load_topology(topology: TopologyInput) -> Topology:
     """Validate a topology without rendering patches. Raises one ``pulumi.RunError`` with all errors."""
+    return load_settings(read_given(topology).draft())
+
+
+def load_settings(settings: Settings) -> Topology:
+    """Validate a topology that may have substitutes. Raises one ``pulumi.RunError`` with all errors."""
     try:
-        return load(read_given(topology).draft().values)
+        return load(settings.values, unknown=settings.unknown)
     except TopologyError as error:
-        raise validation_error(error.findings) from None
+        raise pulumi.RunError(settings.unknown.mask(str(validation_error(error.findings)))) from None
 
 
 def read_given(topology: TopologyInput) -> GivenTopology:
@@ -117,11 +132,19 @@ def to_mapping_with_outputs(topology: TopologyInput) -> Mapping[str, Any]:
     return mapping
 
 
+@cache
+def _as_output(awaitable: Any) -> pulumi.Output[Any]:
+    """A topology is read several times, but a coroutine can be awaited only once."""
+    return pulumi.Output.from_input(awaitable)
+
+
 def _to_plain(value: Any) -> Any:
     if isinstance(value, Topology):
         return _to_plain(value.settings)
     if isinstance(value, pulumi.Output | pulumi.Resource):
         return value
+    if inspect.isawaitable(value):
+        return _as_output(cast(Hashable, value))
     if is_dataclass(value):
         items = ((member.metadata.get("key", member.name), getattr(value, member.name)) for member in fields(value))
         return {key: _to_plain(item) for key, item in items if item is not None}

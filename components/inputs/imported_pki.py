@@ -65,7 +65,8 @@ async def check_endpoint(
 
     A migration that has not begun also fails if the cluster rejects the CA.
     """
-    if ca is None or not ca.key:
+    servers = (topology.endpoint, *topology.api_server.load_balancers, *topology.talosconfig_endpoints)
+    if ca is None or not ca.key or any(map(topology.unknown.is_in, servers)):
         return
     is_from_talos = is_talos_kubernetes_ca(ca)
     if is_from_talos and not (deployed.has_imported_secrets or deployed.is_from_pki):

@@ -9,7 +9,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.deployed.known_findings import KnownFindings
-from talos_stacks.findings import Finding, FindingsError, Path, plural
+from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
@@ -36,6 +36,7 @@ from talos_stacks.topology.stackfile.layers import Layer
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError
+from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 from talos_stacks.validation import validate_stack
 
 from ..changes.analysis import ERRORS, WARNINGS, analyze, describe
@@ -50,6 +51,7 @@ from ..runtime.plan_notes import log_note
 from ..runtime.providers import check_lifecycle_plugin, has_provider
 from ..runtime.registry import current_program
 from .project_folder import project_folder, reject_newer_project
+from .uncertain_findings import find_unknown_patches, without_uncertain
 
 _FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
 """The checks that a patch for an older contract fails. They run before the contract is compared with the state."""
@@ -77,8 +79,8 @@ class Plan(plan.Plan):
     settings: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False)
     """The cluster in stack file form, with its shared settings."""
 
-    unknown: frozenset[Path] = field(default=frozenset(), kw_only=True)
-    """The places in ``settings`` whose values only stand in for an Output that a preview does not know."""
+    unknown_patches: frozenset[Patch] = field(default=frozenset(), kw_only=True, repr=False)
+    """The rendered patches that would differ with other values for the unknown ones in `data`."""
 
     dependencies: Collection[pulumi.Resource] = field(default=(), kw_only=True, repr=False)
     """The program's resources that must outlive the nodes, because the topology has values from them."""
@@ -86,9 +88,21 @@ class Plan(plan.Plan):
     machines: Mapping[str, pulumi.CustomResource] = field(default_factory=dict, kw_only=True, repr=False)
     """The machines that the program has created, by node name."""
 
+    @property
+    def unknown(self) -> UnknownValues:
+        """The values in ``settings`` that only substitute for Outputs."""
+        return self.topology.unknown
+
+    def has_unknown(self, patches: Sequence[Patch]) -> bool:
+        """Return whether any of these patches depends on an unknown value."""
+        unknown = self.unknown
+        return bool(unknown) and any(patch in self.unknown_patches or unknown.is_in(patch.text) for patch in patches)
+
     def filled_patches(self, node: Node) -> pulumi.Input[Sequence[Patch]]:
         """Return a node's patches with the secret values filled in. The result is secret if any patch is."""
         patches = self.patches[node.name]
+        if self.has_unknown(patches) or self.unknown.is_in(self.topology.endpoint):
+            return _unknown_secret()
         keys = sorted(frozenset().union(*(patch.secrets for patch in patches)))
         if not keys:
             return patches
@@ -131,8 +145,12 @@ def _fill(
             raise pulumi.RunError("\n".join(error.lines)) from None
 
     secrets = {key: stack_plan.config.require_secret(key) for patch in patches for key in patch.secrets}
-    filled = pulumi.Output.from_input(secrets).apply(fill)
+    filled = _unknown_secret() if stack_plan.has_unknown(patches) else pulumi.Output.from_input(secrets).apply(fill)
     return {key: filled[key] for key in unfilled}
+
+
+def _unknown_secret() -> pulumi.Output[Any]:
+    return pulumi.Output.secret(pulumi.UNKNOWN)
 
 
 def default_config() -> pulumi.Config:
@@ -151,7 +169,7 @@ def prepare(
     *,
     topology: Mapping[str, object] | None = None,
     opts: pulumi.ResourceOptions | None = None,
-    unknown: frozenset[Path] = frozenset(),
+    unknown: UnknownValues = ALL_KNOWN,
     is_draft: bool = False,
 ) -> Plan:
     """Validate a cluster and render its patches. Log the warnings, or raise one ``pulumi.RunError`` with all errors.
@@ -161,14 +179,18 @@ def prepare(
         other_errors: Errors from other parts of the stack file, to report together with the cluster's.
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
-        unknown: The places in the topology that have a stand-in.
+        unknown: The values that only substitute for Outputs. The findings about them are left out.
         is_draft: Only raise the errors, because a second call with the real values follows.
     """
     reject_newer_project()
     file = read_stack_file()
     bind_program(file)
     raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
-    validation = validate_stack(raw, project_folder(), _validated_secrets(config), stack=pulumi.get_stack())
+    validation = validate_stack(
+        raw, project_folder(), _validated_secrets(config), stack=pulumi.get_stack(), unknown=unknown
+    )
+    unknown_patches = find_unknown_patches(validation.plan, project_folder()) if validation.plan else frozenset()
+    validation = without_uncertain(validation, unknown_patches)
     rendered, errors = (
         validation.plan,
         list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),
@@ -180,7 +202,7 @@ def prepare(
         errors += check_rebuildable(rendered.topology) if is_rebuilding(config) else ()
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
-        raise validation_error(errors)
+        raise pulumi.RunError(unknown.mask(str(validation_error(errors))))
     if not (is_draft or unknown):
         bind_plan(raw, rendered, validation.secrets_source)
     if not is_draft:
@@ -196,7 +218,7 @@ def prepare(
         config,
         source,
         settings=raw,
-        unknown=unknown,
+        unknown_patches=unknown_patches,
         warned=tuple(finding for finding in validation.warnings if finding.blocks_if_new),
         secret_manifests=rendered.secret_manifests,
         bootstrap_manifests=rendered.bootstrap_manifests,
@@ -268,11 +290,13 @@ def check_changes(edits: StackChange, other_errors: Iterable[Finding | str]) -> 
 
     ``other_errors`` holds the platform's errors.
     """
-    if errors := [*analyze(edits, ERRORS), *other_errors]:
+    # The substitute of a deployed value is that value, so a finding that only mentions it is true.
+    certain = edits.topology.unknown.invented.certain
+    if errors := certain([*analyze(edits, ERRORS), *other_errors]):
         raise validation_error(errors)
-    for warning in analyze(edits, WARNINGS):
+    for warning in certain(analyze(edits, WARNINGS)):
         pulumi.log.warn(str(_with_line(warning)))
-    for note in describe(edits):
+    for note in certain(describe(edits)):
         log_note(note)
 
 

@@ -9,6 +9,8 @@ from talos_stacks.machinery.clients import kubeconfig_for
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import permanent_forward
 
+from .unknown import hide_substitutes
+
 
 def public_kubeconfig(
     topology: Topology, bundle: pulumi.Output[Bundle], user: str = "user", login: Mapping[str, object] | None = None
@@ -17,5 +19,6 @@ def public_kubeconfig(
     endpoint = topology.endpoint
     forward = permanent_forward(topology, endpoint.host, endpoint.port)
     server = f"https://{forward}" if forward else endpoint.url
-    text = bundle.apply(lambda secrets: kubeconfig_for(topology.name, server, secrets.k8s.crt, user, login or {}))
+    values = pulumi.Output.all(hide_substitutes(topology, server), bundle)
+    text = values.apply(lambda pair: kubeconfig_for(topology.name, pair[0], pair[1].k8s.crt, user, login or {}))
     return pulumi.Output.unsecret(text)

@@ -1,5 +1,6 @@
 """Keep a preview from showing a value that the update will change."""
 
+import copy
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -9,6 +10,7 @@ import pulumi
 from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 from talos_stacks.topology import Topology
+from talos_stacks.topology.unknown_values import UnknownValues
 
 T = TypeVar("T")
 
@@ -22,6 +24,39 @@ def unknown_in_preview(output: pulumi.Output[T], is_outdated: Callable[[T], bool
 
 def _unknown(_value: object) -> Any:
     return pulumi.UNKNOWN
+
+
+def hide_substitutes(topology: Topology, value: Any) -> Any:
+    """Return an input in which each string with a substitute is unknown. It does not look into Outputs."""
+    return _hide(topology.unknown, value) if topology.unknown else value
+
+
+def _hide(unknown: UnknownValues, value: Any) -> Any:
+    if isinstance(value, str):
+        return pulumi.Output.from_input(pulumi.UNKNOWN) if unknown.is_in(value) else value
+    if isinstance(value, dict):
+        return {key: _hide(unknown, item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_hide(unknown, item) for item in value]
+    if hasattr(type(value), "_pulumi_input_type"):
+        value = copy.copy(value)
+        vars(value).update(_hide(unknown, vars(value)))
+    return value
+
+
+def hiding_substitutes(topology: Topology) -> list[pulumi.ResourceTransformation]:
+    """Return the transformations that hide the substitutes in the inputs of a component's resources."""
+    unknown = topology.unknown
+
+    def hide(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult:
+        return pulumi.ResourceTransformationResult(_hide(unknown, args.props), args.opts)
+
+    return [hide] if unknown else []
+
+
+def derived(topology: Topology, value: T, source: object) -> pulumi.Input[T]:
+    """Return an input, such as a port number, that is unknown if its ``source`` has a substitute."""
+    return _unknown(value) if topology.unknown.is_in(source) else value
 
 
 @dataclass(frozen=True)

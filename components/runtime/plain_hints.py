@@ -12,6 +12,8 @@ from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from talos_stacks.pulumi_cli.console.plain_hints import address_plain_hints
 from talos_stacks.utilities.masking import add_secrets, mask
 
+from .registry import current_program
+
 
 def address_messages() -> None:
     """Address and mask the program's messages from now on. Every secret of the stack's config counts, used or not."""
@@ -35,7 +37,7 @@ def _patch_sdk() -> None:
 
 
 def _address(text: str) -> str:
-    text = mask(text)
+    text = current_program().unknown.mask(mask(text))
     if not isinstance(settings.get_monitor(), ResourceMonitorStub):  # a unit test, whose stack does not exist
         return text
     return address_plain_hints(pulumi.get_stack(), text)

@@ -7,6 +7,8 @@ from weakref import WeakKeyDictionary
 
 from pulumi.runtime import settings
 
+from talos_stacks.topology.unknown_values import UnknownValues
+
 from .instructions import Instructions
 
 if TYPE_CHECKING:
@@ -27,6 +29,8 @@ class ProgramRegistry:
     """The settings of the foundation, and its network."""
     machines: "HeldMachines | None" = None
     """The resources with ``machine_options``."""
+    unknown: UnknownValues = field(default_factory=UnknownValues)
+    """The values of the cluster's topology that this preview does not know."""
     has_snapshot: bool = False
     """Whether this update has stored its etcd snapshot."""
     has_first_workloads: bool = False

@@ -24,6 +24,8 @@ async def resume_first_update(state: DeployedState, resources: StateIndex, topol
     """
     if state.kubeconfig or not state.talos_cas or state.is_import(topology) or topology.migration:
         return state
+    if any(topology.unknown.invented.is_in(node.address) for node in topology.controlplanes):
+        return state
     state = await _without_lost_bootstrap(state, resources, topology)
 
     async def has_lost_config(client_pool: ClientPool, node: Node) -> bool:

@@ -59,7 +59,7 @@ async def require_free_endpoint(topology: Topology, ca: KeyPair | None, deployed
     """
     if deployed.is_bootstrapped or topology.kubeadm:
         return
-    servers = _servers(topology)
+    servers = [server for server in _servers(topology) if not topology.unknown.is_in(server.value)]
     within = _PREVIEW_SECONDS if pulumi.runtime.is_dry_run() else _UPDATE_SECONDS
     certificates = await asyncio.gather(*(_api_certificate(server, within) for server in servers))
     answers = {server: crt for server, crt in zip(servers, certificates, strict=True) if crt}
@@ -69,6 +69,8 @@ async def require_free_endpoint(topology: Topology, ca: KeyPair | None, deployed
     if deployed.is_from_pki and not deployed.memberships:  # No node has its config yet, so none of them answers.
         taken = list(answers)
     elif ca and (deployed.is_import(topology) or deployed.is_from_pki):
+        if topology.unknown:  # Only the update can ask the nodes.
+            return
         if deployed.is_import(topology) and await _has_configured_machine(topology):
             return  # The import of each node checks the secrets.
         if not taken and await _lists_only_other_nodes(topology, ca, within):  # The copy has the original's secrets.

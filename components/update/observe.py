@@ -61,8 +61,10 @@ async def observe(change: StackChange, plan: Plan, state: StateIndex) -> tuple[S
 def _render_with_secrets(change: StackChange, plan: Plan, state: StateIndex) -> dict[str, str]:
     if "machineSecrets" not in state.outputs(tokens.SECRETS):
         return {}
+    values = {key: value for key in plan.secrets if (value := plan.config.get(key)) is not None}
+    if len(values) < len(plan.secrets):  # A preview does not know a secret of the program.
+        return {}
     bundle = DeployedSecrets.of(state).bundle
-    values = {key: plan.config.get(key) or "" for key in plan.secrets}
     configs = {}
     for _, node in change.control_planes:
         with suppress(ConfigError):  # `Plan.filled_patches` reports it, without the value.

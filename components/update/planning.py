@@ -10,21 +10,23 @@ import pulumi
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.program_topology import stored_topology
 
-from ..inputs.cluster_args import ClusterArgs, load_topology, read_given
-from ..inputs.plan import Plan, default_config, prepare, read_secrets_source
+from ..inputs.cluster_args import ClusterArgs, load_settings, read_given
+from ..inputs.plan import Plan, prepare, read_secrets_source
 from ..inputs.project_folder import use_project_folder
+from ..inputs.substitutes import deployed_settings
 from ..runtime.registry import current_program
 from ..runtime.sdk_patches import require_pulumi_version, resolve_depends_on
 from .checks import Previous, StateReaders, read_previous
 from .own_machines import MachineSteps, check_machines, with_departed
 from .own_parts import with_own_parts
+from .waiting_checks import announce_unknown
 
 
 class Planning:
     """The constructor does what is possible before the cluster is registered. Both steps raise ``pulumi.RunError``."""
 
     def __init__(self, args: ClusterArgs, opts: pulumi.ResourceOptions | None) -> None:
-        self._args, self._opts, self._config = args, opts, args.config or default_config()
+        self._args, self._opts, self._config = args, opts, args._config
         use_project_folder(args.folder)
         self._given = given = read_given(args.topology)
         self._held = current_program().machines
@@ -33,7 +35,7 @@ class Planning:
             self.topology, self.secrets_source = self.draft.topology, self.draft.secrets_source
         else:
             require_pulumi_version()
-            self.topology = load_topology(args.topology)
+            self.topology = load_settings(given.draft())
             source = read_secrets_source(self.topology, self._config)
             self.secrets_source = args.secrets._args.source if args.secrets else source
         self.options = opts
@@ -44,7 +46,7 @@ class Planning:
 
     @cached_property
     def draft(self) -> Plan:
-        """The plan with a stand-in for every Output."""
+        """The plan with a substitute for every Output."""
         return with_own_parts(self._args.validate(opts=self._opts), self._args.secrets, self._args.images)
 
     async def finish(self, readers: StateReaders) -> tuple[Plan, Previous]:
@@ -52,8 +54,10 @@ class Planning:
         previous = await read_previous(self.topology, self.secrets_source, readers)
         given, state = self._given, StateIndex(previous.resources)
         stored = stored_topology(state)
-        previous = await self._change_machines(previous, stored, state)
-        settings = await given.resolve(stored)
+        last = stored or deployed_settings(previous.deployed)
+        previous = await self._change_machines(previous, readers, last, state)
+        settings = await given.resolve(last)
+        secret_sources = await self._config.resolve()
         values = with_departed(settings.values, stored, state)
         if given.is_plain and values is settings.values:
             plan = self.draft
@@ -61,16 +65,19 @@ class Planning:
             plan = prepare(self._config, topology=values, opts=self._opts, unknown=settings.unknown)
             plan = with_own_parts(plan, self._args.secrets, self._args.images)
             readers.addresses.use(plan.topology)
+        announce_unknown(plan.unknown, self._config.unknown)
         postponed = await resolve_depends_on(self._opts) if self._held and self._opts else ()
-        return replace(plan, dependencies={*settings.resources, *postponed}, machines=given.machines), previous
+        dependencies = {*settings.resources, *secret_sources, *postponed}
+        return replace(plan, dependencies=dependencies, machines=given.machines), previous
 
     async def _change_machines(
-        self, previous: Previous, stored: Mapping[str, Any] | None, state: StateIndex
+        self, previous: Previous, readers: StateReaders, last: Mapping[str, Any], state: StateIndex
     ) -> Previous:
         given, topology = self._given, self.topology
-        draft = given.draft(stored).values if stored else {}
-        if draft and (values := with_departed(draft, stored, state)) is not draft:
-            topology = load_topology(values)
+        if self._held and previous.deployed.memberships:
+            draft = given.draft(last)
+            topology = load_settings(replace(draft, values=with_departed(draft.values, stored_topology(state), state)))
+            readers.addresses.use(topology)  # The gates reach the nodes as the last update did.
         check_machines(given, self._held, topology, state)
         if self._held is None:
             return previous

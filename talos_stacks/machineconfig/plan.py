@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.total_size import TotalSizeError, require_file_sizes
 from talos_stacks.machineconfig.unused_data import find_unused_data
 from talos_stacks.topology import Node, Topology, TopologyError, load
+from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 
 if TYPE_CHECKING:
     from talos_stacks.machineconfig.final_config import FinalConfig
@@ -104,14 +105,21 @@ class PlanError(FindingsError):
         self.plan = plan
 
 
-def make_plan(raw_cluster: object, *, patches: Path, inline_secrets: bool = False, stack: str = "") -> Plan:
+def make_plan(
+    raw_cluster: object,
+    *,
+    patches: Path,
+    inline_secrets: bool = False,
+    stack: str = "",
+    unknown: UnknownValues = ALL_KNOWN,
+) -> Plan:
     """Load the stack file's ``cluster`` value, render its patches and check the result.
 
     ``patches`` is the project's patches/ folder, which need not exist. The plan has placeholders instead of secrets.
     ``inline_secrets`` leaves the Kubernetes Secrets in the machine configs. ``stack`` is the stack's name, which
     selects patches/stack/NAME/. Raises PlanError with every error.
     """
-    return plan_from_sources(raw_cluster, Sources(patches), inline_secrets=inline_secrets, stack=stack)
+    return plan_from_sources(raw_cluster, Sources(patches), inline_secrets=inline_secrets, stack=stack, unknown=unknown)
 
 
 def plan_from_sources(
@@ -121,13 +129,14 @@ def plan_from_sources(
     inline_secrets: bool = False,
     before_checks: Callable[[Plan], object] | None = None,
     stack: str = "",
+    unknown: UnknownValues = ALL_KNOWN,
 ) -> Plan:
     """Like ``make_plan``, for a given selection of patch files.
 
     ``before_checks`` gets the unchecked plan if all patches were rendered, to start work that runs beside the checks.
     """
     try:
-        topology = load(raw_cluster, stack=stack)
+        topology = load(raw_cluster, stack=stack, unknown=unknown)
     except TopologyError as error:
         raise PlanError(error.findings) from None
     plan, findings = _render(topology, sources, inline_secrets=inline_secrets)

@@ -23,6 +23,7 @@ from talos_stacks.topology.types import (
     text,
     typed,
 )
+from talos_stacks.topology.unknown_values import OutputKind
 
 
 def _parse_interface(raw: object) -> IPv4Interface | IPv6Interface:
@@ -57,7 +58,7 @@ _NAME = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}"
 LinkName = Annotated[
     str, *typed(matching(_NAME, "a valid link name", "use at most 15 letters, digits, - and _"), "enp4s0", _NAME)
 ]
-_Address = Annotated[IPv4Interface | IPv6Interface, *typed(_parse_interface, "10.20.0.12/24")]
+_Address = Annotated[IPv4Interface | IPv6Interface, *typed(_parse_interface, "10.20.0.12/24"), OutputKind.LINK_ADDRESS]
 
 
 class Route(Model):

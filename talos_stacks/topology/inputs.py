@@ -8,7 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
+
+if TYPE_CHECKING:
+    from pulumi import CustomResource, Input
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -19,7 +22,7 @@ class _NodeArgs:
     """The node's hostname, which is also its identity: a different name is a different node."""
     role: str | None = None
     """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
-    address: str | Sequence[str] | None = None
+    address: Input[str] | Sequence[Input[str]] | None = None
     """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
     The node is reached at the first one."""
     zone: str | None = None
@@ -57,10 +60,10 @@ class _NodeArgs:
 class ApiServerArgs:
     """kube-apiserver settings."""
 
-    cert_sans: Sequence[str] | None = field(default=None, metadata={"key": "certSANs"})
+    cert_sans: Sequence[Input[str]] | None = field(default=None, metadata={"key": "certSANs"})
     """Extra names and addresses for the API server certificate. The endpoint, VIP and node addresses are always
     included."""
-    load_balancers: Sequence[str] | None = field(default=None, metadata={"key": "loadBalancers"})
+    load_balancers: Sequence[Input[str]] | None = field(default=None, metadata={"key": "loadBalancers"})
     """The addresses of the load balancers behind the endpoint. They are added to the certificate and allowed through
     the firewall."""
     oidc: OidcArgs | None = None
@@ -99,6 +102,8 @@ class BareMetalNodeArgs(_NodeArgs):
     Required unless the machine boots the disk image of a `platform.talosPlatform`."""
     bmc: BmcArgs | None = None
     """The server's Redfish BMC. With it, `up` boots a new node from the ISO itself."""
+    machine: CustomResource | None = None
+    """The resource of the node's machine, which the program has created with `machine_options`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -259,24 +264,26 @@ class ChartArgs:
 class ClusterNetworkArgs:
     """Cluster-wide network settings. A zone can override the gateway, DNS, NTP, proxy and registry mirrors."""
 
-    gateway: str | Sequence[str] | None = None
+    gateway: Input[str] | Sequence[Input[str]] | None = None
     """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one
     can be omitted if routers advertise it."""
-    nameservers: Sequence[str] | None = None
+    nameservers: Sequence[Input[str]] | None = None
     """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
-    time_servers: Sequence[str] | None = field(default=None, metadata={"key": "timeServers"})
+    time_servers: Sequence[Input[str]] | None = field(default=None, metadata={"key": "timeServers"})
     """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
     needs NTS on TCP port 4460 from Talos 1.14."""
     proxy: ProxyArgs | None = None
     """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
-    registry_mirrors: Mapping[str, Sequence[str]] | None = field(default=None, metadata={"key": "registryMirrors"})
+    registry_mirrors: Mapping[str, Sequence[Input[str]]] | None = field(
+        default=None, metadata={"key": "registryMirrors"}
+    )
     """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2;
     containerd appends /v2 to a URL without a path."""
-    nodes: str | Sequence[str]
+    nodes: Input[str] | Sequence[Input[str]]
     """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses
     from these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may
     take from any network, and turns on `exactAddresses`."""
-    vip: str | Sequence[str] | None = None
+    vip: Input[str] | Sequence[Input[str]] | None = None
     """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
     dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over
     separately."""
@@ -440,12 +447,12 @@ class FirewallArgs:
     pods can reach the Kubernetes API. With Cilium's kube-proxy replacement, traffic to Services, including
     NodePorts, bypasses the firewall."""
 
-    talos_api: str | Sequence[str] = field(metadata={"key": "talosApi"})
+    talos_api: Input[str] | Sequence[Input[str]] = field(metadata={"key": "talosApi"})
     """The networks that may reach the Talos API. Include operators and wherever Pulumi runs, or nobody can change
     the nodes again."""
-    kubernetes_api: str | Sequence[str] | None = field(default=None, metadata={"key": "kubernetesApi"})
+    kubernetes_api: Input[str] | Sequence[Input[str]] | None = field(default=None, metadata={"key": "kubernetesApi"})
     """The networks that may reach the Kubernetes API directly, without going through the load balancers."""
-    kubelet: str | Sequence[str] | None = None
+    kubelet: Input[str] | Sequence[Input[str]] | None = None
     """The networks that may reach the kubelets, such as an external monitoring system."""
     workloads: Mapping[str, WorkloadPortsArgs] | None = None
     """Further ports to open, under names of your choice."""
@@ -455,7 +462,7 @@ class FirewallArgs:
 class FloatingGatewayArgs:
     """The floating IP whose ports forward to the nodes. It needs Neutron's port forwarding extension."""
 
-    address: str
+    address: Input[str]
     """An unattached floating IP of the project. Create it in advance, because it is part of the node
     certificates."""
 
@@ -474,14 +481,14 @@ class ForwardedApisArgs:
 class GatewayArgs:
     """The public gateway, which is the only route into and out of the private network."""
 
-    address: str
+    address: Input[str]
     """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
-    ip: str | None = None
+    ip: Input[str] | None = None
     """The ID of the public address, from `scw vpc-gw ip create`. Required to create a gateway, and not allowed with
     `platform.foundation` or `platform.privateNetwork`."""
     type: str | None = None
     """The Scaleway gateway type, if the stack creates the gateway."""
-    id: str | None = None
+    id: Input[str] | None = None
     """The ID of the existing gateway of `platform.privateNetwork`. Required for `talosApi.open: true`."""
 
 
@@ -673,7 +680,7 @@ class MetaValueArgs:
 class NetworkDeviceArgs:
     """An additional network device, after the primary one. Configure its addresses in `otherLinks`."""
 
-    bridge: str | None = None
+    bridge: Input[str] | None = None
     """The bridge to attach the device to. Defaults to the node's `bridge`."""
     vlan: int | None = None
     """The VLAN tag. By default, the device is untagged."""
@@ -742,7 +749,7 @@ class OpenStackSettingsArgs:
     network: SubnetArgs | None = None
     """An existing network for the servers. By default, a network, subnet and router are created, and the cloud takes
     its own addresses from the last quarter of the subnet."""
-    external_network: str | None = field(default=None, metadata={"key": "externalNetwork"})
+    external_network: Input[str] | None = field(default=None, metadata={"key": "externalNetwork"})
     """The ID of the external network for the new router. Required unless `network` names an existing network."""
     image_format: Literal["qcow2", "raw"] | None = field(default=None, metadata={"key": "imageFormat"})
     """The format of the boot images. Clouds that use Ceph prefer raw."""
@@ -752,7 +759,7 @@ class OpenStackSettingsArgs:
     """How servers are spread across hosts. A server joins its group only when it is created."""
     boot_volume: BootVolumeArgs | None = field(default=None, metadata={"key": "bootVolume"})
     """The default boot volume for servers. If omitted, servers boot from their flavor's disk."""
-    security_groups: Sequence[str] | None = field(default=None, metadata={"key": "securityGroups"})
+    security_groups: Sequence[Input[str]] | None = field(default=None, metadata={"key": "securityGroups"})
     """The IDs of extra security groups for workers, such as for user traffic. Every server also gets the cluster's
     own group."""
     routes_pods: bool | None = field(default=None, metadata={"key": "routesPods"})
@@ -760,11 +767,11 @@ class OpenStackSettingsArgs:
     routing."""
     load_balancer: bool | None = field(default=None, metadata={"key": "loadBalancer"})
     """Create a load balancer for the Kubernetes API, at the address in `apiServer.loadBalancers`."""
-    load_balancer_pool: str | None = field(default=None, metadata={"key": "loadBalancerPool"})
+    load_balancer_pool: Input[str] | None = field(default=None, metadata={"key": "loadBalancerPool"})
     """The ID of an existing load balancer pool, such as a kubeadm cluster's, to add the control plane nodes to."""
-    vip_port: str | None = field(default=None, metadata={"key": "vipPort"})
+    vip_port: Input[str] | None = field(default=None, metadata={"key": "vipPort"})
     """The ID of an existing port that reserves `network.vip`. By default, one is created."""
-    floating_address: str | None = field(default=None, metadata={"key": "floatingAddress"})
+    floating_address: Input[str] | None = field(default=None, metadata={"key": "floatingAddress"})
     """A floating IP of the project to attach to the load balancer or, without one, to the VIP."""
     gateway: FloatingGatewayArgs | None = None
     """The floating IP for the port forwards of `talosApi`."""
@@ -776,7 +783,7 @@ class OpenStackSettingsArgs:
 class OtherLinkArgs:
     """An additional link. It is the physical port of that kernel name, unless port, bond, bridge or dummy is set."""
 
-    addresses: Sequence[str] | None = None
+    addresses: Sequence[Input[str]] | None = None
     """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
     dhcp: bool | None = None
     """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
@@ -800,7 +807,7 @@ class OtherLinkArgs:
 class OtherVlanArgs:
     """A tagged VLAN on an additional link."""
 
-    addresses: Sequence[str] | None = None
+    addresses: Sequence[Input[str]] | None = None
     """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
     dhcp: bool | None = None
     """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
@@ -943,7 +950,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     """Additional network devices, which become eth1, eth2 and so on. They can be changed while the VM runs."""
     datastore: str | None = None
     """The datastore for the VM's disks. Defaults to `platform.datastore`."""
-    bridge: str | None = None
+    bridge: Input[str] | None = None
     """The bridge for the primary network device. Defaults to `platform.bridge`."""
     vlan: int | None = None
     """The VLAN tag for the primary network device, or 0 for none. Defaults to `platform.vlan`."""
@@ -986,7 +993,7 @@ class ProxmoxSettingsArgs:
     downloaded only once, and the VMs with a disk on it are created one at a time."""
     image_format: Literal["qcow2", "raw"] | None = field(default=None, metadata={"key": "imageFormat"})
     """The format of the boot images."""
-    bridge: str | None = None
+    bridge: Input[str] | None = None
     """The bridge for each VM's primary network device. A node can override it."""
     vlan: int | None = None
     """The VLAN tag for each VM's primary network device. By default, it is untagged. A node can override it."""
@@ -1020,9 +1027,9 @@ class ProxmoxSettingsArgs:
 class ProxyArgs:
     """The HTTP proxy for outbound connections from nodes."""
 
-    http: str | None = None
+    http: Input[str] | None = None
     """The proxy for http:// URLs, including its port."""
-    https: str | None = None
+    https: Input[str] | None = None
     """The proxy for https:// URLs, including its port."""
     no_proxy: Sequence[str] | None = field(default=None, metadata={"key": "noProxy"})
     """Extra hosts to reach without the proxy. The cluster's own networks, names and endpoint are always included."""
@@ -1032,10 +1039,10 @@ class ProxyArgs:
 class RemoteAccessArgs:
     """How the host that runs talos-stacks reaches the cluster. The nodes never use these addresses."""
 
-    talos_endpoints: Sequence[str] | None = field(default=None, metadata={"key": "talosEndpoints"})
+    talos_endpoints: Sequence[Input[str]] | None = field(default=None, metadata={"key": "talosEndpoints"})
     """The Talos API of control plane nodes, each as a host with an optional port. They proxy the calls to all nodes,
     and are added to the certificates and the talosconfig."""
-    kubernetes_url: str | None = field(default=None, metadata={"key": "kubernetesUrl"})
+    kubernetes_url: Input[str] | None = field(default=None, metadata={"key": "kubernetesUrl"})
     """The URL of the Kubernetes API, including the port. It is added to the certificate, and is the server of the
     kubeconfig. Without it, updates use port 6443 on the hosts of the Talos endpoints."""
 
@@ -1129,7 +1136,7 @@ class RouteArgs:
 
     to: str
     """The destination network in CIDR notation. A default route is not allowed here."""
-    via: str
+    via: Input[str]
     """The gateway address, which must be in one of the link's networks."""
 
 
@@ -1165,9 +1172,9 @@ class ScalewaySettingsArgs:
     foundation: str | None = None
     """The stack whose foundation provides the private network and gateway; it can be this stack. By default, the
     cluster has its own network."""
-    vpc: str | None = None
+    vpc: Input[str] | None = None
     """The ID of the VPC to create the private network in. By default, a new VPC is created."""
-    private_network: str | None = field(default=None, metadata={"key": "privateNetwork"})
+    private_network: Input[str] | None = field(default=None, metadata={"key": "privateNetwork"})
     """The ID of an existing private network that matches `network.nodes` and has a gateway that advertises the
     default route. By default, a network is created."""
     gateway: GatewayArgs
@@ -1256,11 +1263,11 @@ class ServingCertificatesArgs:
 class SubnetArgs:
     """An existing network and its subnets."""
 
-    id: str
+    id: Input[str]
     """The ID of the existing network."""
-    subnet: str
+    subnet: Input[str]
     """The ID of the subnet that matches the IPv4 range in `network.nodes`."""
-    ipv6_subnet: str | None = field(default=None, metadata={"key": "ipv6Subnet"})
+    ipv6_subnet: Input[str] | None = field(default=None, metadata={"key": "ipv6Subnet"})
     """The ID of the subnet that matches the IPv6 range in `network.nodes`. Required if the nodes use IPv6."""
     port_security: bool | None = field(default=None, metadata={"key": "portSecurity"})
     """Whether the network has port security. Without it, no security groups and allowed address pairs are set, and
@@ -1292,7 +1299,7 @@ class TopologyArgs:
     imported: bool | None = None
     """The cluster ran before this stack, so the checks accept settings that work but that a new cluster should not
     have. `talos-stacks import` and `kubeadm transcribe` write this key, and `secrets.importFrom` implies it."""
-    endpoint: str | None = None
+    endpoint: Input[str] | None = None
     """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the
     only control plane node."""
     network: ClusterNetworkArgs
@@ -1488,7 +1495,7 @@ class WorkloadPortsArgs:
     and metallb."""
     udp: Sequence[int | str] | None = None
     """The UDP ports, in the same forms."""
-    sources: str | Sequence[str] | None = None
+    sources: Input[str] | Sequence[Input[str]] | None = None
     """The networks that may reach the ports, besides the node networks and the pods."""
 
 
@@ -1496,17 +1503,19 @@ class WorkloadPortsArgs:
 class ZoneArgs:
     """A site, rack or availability zone. With two or more, the cluster must survive the loss of any one."""
 
-    gateway: str | Sequence[str] | None = None
+    gateway: Input[str] | Sequence[Input[str]] | None = None
     """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one
     can be omitted if routers advertise it."""
-    nameservers: Sequence[str] | None = None
+    nameservers: Sequence[Input[str]] | None = None
     """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
-    time_servers: Sequence[str] | None = field(default=None, metadata={"key": "timeServers"})
+    time_servers: Sequence[Input[str]] | None = field(default=None, metadata={"key": "timeServers"})
     """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
     needs NTS on TCP port 4460 from Talos 1.14."""
     proxy: ProxyArgs | None = None
     """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
-    registry_mirrors: Mapping[str, Sequence[str]] | None = field(default=None, metadata={"key": "registryMirrors"})
+    registry_mirrors: Mapping[str, Sequence[Input[str]]] | None = field(
+        default=None, metadata={"key": "registryMirrors"}
+    )
     """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2;
     containerd appends /v2 to a URL without a path."""
     network: str | Sequence[str] | None = None

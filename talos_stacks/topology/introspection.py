@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import typing
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from functools import cache
 from types import UnionType
 from typing import Annotated, Any, Union
@@ -16,6 +16,8 @@ from talos_stacks.topology.model import Model
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import Topology
+from talos_stacks.topology.types import OneOrMany
+from talos_stacks.topology.unknown_values import OutputKind
 
 
 class UnknownPlatform(Platform):
@@ -68,6 +70,35 @@ def keys_at(root: type[BaseModel], loc: Path, exclude: Collection[str] = ()) -> 
     annotation = field.annotation if field else _annotation_at(root, loc)
     model = model_of(annotation)
     return tuple(key for key in fields_of(model) if key not in exclude) if model else ()
+
+
+def output_kind_at(root: type[BaseModel], loc: Path) -> OutputKind | None:
+    """Return the kind of Output that can take the place of the value at a path, or None if it must be plain."""
+    annotation: Any = root
+    marks: list[object] = []
+    for part in loc:
+        if OutputKind.DATA in marks:
+            return OutputKind.DATA
+        if model := model_of(annotation):
+            field = fields_of(model).get(str(part))
+            if field is None:  # Validation reports the key, with a better message.
+                return OutputKind.NAME
+            annotation, marks = field.annotation, marks_of(field)
+        else:
+            annotation = entry_type(annotation)
+    is_single = any(isinstance(mark, OneOrMany) for mark in marks) or not entry_type(annotation)
+    return next((mark for mark in marks if isinstance(mark, OutputKind)), None) if is_single else None
+
+
+def marks_of(field: FieldInfo) -> list[object]:
+    """Return all that ``Annotated`` adds to a field and to the types of its entries, the outermost first."""
+    return [*field.metadata, *_marks_in(field.annotation)]
+
+
+def _marks_in(annotation: Any) -> Iterator[object]:
+    yield from getattr(annotation, "__metadata__", ())
+    for argument in typing.get_args(annotation):
+        yield from _marks_in(argument)
 
 
 def example_of(field: FieldInfo, *, first: bool = False) -> object:

@@ -7,6 +7,7 @@ from pydantic import AfterValidator
 
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.types import AnyAddress, AnyNetwork, OneOrMany
+from talos_stacks.topology.unknown_values import OutputKind
 
 T = TypeVar("T", IPv4Address | IPv6Address, IPv4Network | IPv6Network)
 
@@ -33,6 +34,10 @@ def is_on_link(gateway: IPv4Address | IPv6Address, network: IPv4Network | IPv6Ne
 
 
 _RoutableAddress = Annotated[AnyAddress, AfterValidator(_reject_link_local)]
-Addresses = Annotated[tuple[_RoutableAddress, ...], OneOrMany(), AfterValidator(_one_per_family)]
-Gateways = Annotated[tuple[AnyAddress, ...], OneOrMany(), AfterValidator(_one_per_family)]
+Addresses = Annotated[
+    tuple[_RoutableAddress, ...], OneOrMany(), AfterValidator(_one_per_family), OutputKind.ADDRESS_PER_FAMILY
+]
+Gateways = Annotated[
+    tuple[AnyAddress, ...], OneOrMany(), AfterValidator(_one_per_family), OutputKind.ADDRESS_PER_FAMILY
+]
 Subnets = Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(_one_per_family)]

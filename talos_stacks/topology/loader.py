@@ -3,16 +3,17 @@
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
-from talos_stacks.findings import NOTHING, Finding, FindingsError, Path
+from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, Path
 from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
 from talos_stacks.topology.error_messages import unknown_choice
 from talos_stacks.topology.error_recovery import Draft
-from talos_stacks.topology.introspection import topology_model
+from talos_stacks.topology.introspection import output_kind_at, topology_model
 from talos_stacks.topology.key_tree import KeyTree, key_tree
 from talos_stacks.topology.misplaced_keys import find_misplaced, with_misplaced
-from talos_stacks.topology.node_ranges import NodeList, expand_nodes
+from talos_stacks.topology.node_ranges import NodeList, expand_nodes, is_counted
 from talos_stacks.topology.parsing import parse, run_rules
 from talos_stacks.topology.pasted_text import warn_of_pasted_text
 from talos_stacks.topology.platforms import PLATFORMS, bare_metal
@@ -20,6 +21,7 @@ from talos_stacks.topology.platforms.bare_metal.automatic_networks import with_a
 from talos_stacks.topology.platforms.bare_metal.rules import check_vip_interface, check_volume_disks
 from talos_stacks.topology.rules import RULES
 from talos_stacks.topology.topology import Settings, Topology
+from talos_stacks.topology.unknown_values import ALL_KNOWN, OutputKind, UnknownValues
 
 _NEED_HARDWARE = (check_vip_interface, check_volume_disks)
 
@@ -28,13 +30,13 @@ class TopologyError(FindingsError):
     """The stack file is invalid. Holds all errors, in file order."""
 
 
-def load(raw: object, *, stack: str = "") -> Topology:
+def load(raw: object, *, stack: str = "", unknown: UnknownValues = ALL_KNOWN) -> Topology:
     """Validate the ``cluster`` value of a stack file and return it as a topology.
 
-    To render patches for the topology, pass the name of its ``stack``.
+    To render patches for the topology, pass the name of its ``stack``. No rule rejects an ``unknown`` value.
     Raises TopologyError with every error in the file: invalid values, unknown keys and broken rules.
     """
-    topology = _load(raw, is_complete=True)
+    topology = _load(raw, is_complete=True, unknown=unknown)
     topology._stack, topology._settings = stack, Settings(raw)
     return topology
 
@@ -50,7 +52,23 @@ def find_invalid_values(cluster: dict[str, Any]) -> list[Finding]:
     return errors
 
 
-def _load(raw: object, *, is_complete: bool) -> Topology:
+def output_kinds(raw: Any, paths: Iterable[Path]) -> dict[Path, OutputKind]:
+    """Return those paths of a raw cluster that can have a Pulumi Output, each with the kind of its value."""
+    model, kinds = topology_model(_kind(raw)), {}
+    for path in paths:
+        match path:
+            case ("nodes", int(index), key, *_) if is_counted(raw["nodes"][index], str(key)):
+                continue
+            case ("roles" | "zones", _, "nodes", *keys) if keys:
+                kind = output_kind_at(model, ("nodes", 0, *keys))
+            case _:
+                kind = output_kind_at(model, path)
+        if kind:
+            kinds[path] = kind
+    return kinds
+
+
+def _load(raw: object, *, is_complete: bool, unknown: UnknownValues = ALL_KNOWN) -> Topology:
     raw, deprecated = rename_deprecated_keys(raw)
     kind, expanded = _kind(raw), expand_nodes(raw)
     cluster = with_automatic_networks(expanded.cluster)
@@ -60,10 +78,11 @@ def _load(raw: object, *, is_complete: bool) -> Topology:
         errors.append(_unknown_kind(raw["platform"]))
     warnings: list[Finding] = []
     if topology is not None:
+        topology._unknown = unknown
         platform = PLATFORMS.get(kind or "")
         rules = (*RULES, *(platform.rules if platform else ()))
         rules = tuple(rule for rule in rules if is_complete or rule.check not in _NEED_HARDWARE)
-        rule_errors, warnings = run_rules(rules, topology, draft)
+        rule_errors, warnings = run_rules(rules, topology, draft, partial(_is_uncertain, expanded, unknown))
         errors += rule_errors
     misplaced = [key for key in find_misplaced(raw, cluster_keys(raw)) if not key.in_data]
     if errors or expanded.errors or misplaced or topology is None:
@@ -71,6 +90,11 @@ def _load(raw: object, *, is_complete: bool) -> Topology:
     topology._warnings = (*deprecated, *warn_of_pasted_text(raw), *_map_to_file(expanded, warnings))
     topology._node_paths = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.without_inactive_nodes()
+
+
+def _is_uncertain(expanded: NodeList, unknown: UnknownValues, finding: Finding) -> bool:
+    location = Location(path=expanded.file_path(finding.location.path))
+    return unknown.affects(replace(finding, location=location, also=tuple(map(expanded.file_path, finding.also))))
 
 
 def _with_install_disks(cluster: Any) -> Any:

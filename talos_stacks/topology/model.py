@@ -2,11 +2,13 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, NoReturn
+from typing import Annotated, Any, NoReturn
 
 from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
 from pydantic_core import PydanticCustomError
+
+from talos_stacks.topology.unknown_values import OutputKind
 
 
 class Model(BaseModel):
@@ -58,4 +60,6 @@ def skip() -> NoReturn:
 
 
 Data = dict[str, Any]
-"""Free-form values for templates."""
+"""Free-form values."""
+TemplateData = Annotated[Data, OutputKind.DATA]
+"""Free-form values for patch templates."""

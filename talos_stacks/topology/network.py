@@ -9,6 +9,7 @@ from pydantic import AfterValidator, Field
 from talos_stacks.topology.ip_families import Addresses
 from talos_stacks.topology.model import ADDRESS, Model
 from talos_stacks.topology.types import AnyNetwork, Domain, Flag, Integer, Interface, OneOrMany, distinct
+from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.topology.zone_network import Site
 
 DEFAULT_SUBNETS = {
@@ -44,7 +45,9 @@ class CniPorts(Model):
 class ClusterNetwork(Site):
     """Cluster-wide network settings. A zone can override the gateway, DNS, NTP, proxy and registry mirrors."""
 
-    nodes: Annotated[tuple[AnyNetwork, ...], OneOrMany()] = Field(min_length=1, examples=["192.168.1.0/24"])
+    nodes: Annotated[tuple[AnyNetwork, ...], OneOrMany(), OutputKind.NODE_NETWORK] = Field(
+        min_length=1, examples=["192.168.1.0/24"]
+    )
     """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses from
     these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may take
     from any network, and turns on `exactAddresses`."""

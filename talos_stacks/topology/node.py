@@ -12,7 +12,7 @@ from talos_stacks.topology.disk_encryption import DiskEncryption
 from talos_stacks.topology.extra_links import LinkName, OtherLink
 from talos_stacks.topology.ip_families import Addresses
 from talos_stacks.topology.link import Link
-from talos_stacks.topology.model import ADDRESS, Data, Exclusive, Model
+from talos_stacks.topology.model import ADDRESS, Exclusive, Model, TemplateData
 from talos_stacks.topology.role import ROLES, MachineType, Role, RoleName
 from talos_stacks.topology.types import Domain, Flag, Interface, Name
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, SlottedDisk
@@ -57,7 +57,7 @@ class Node(Model):
     joined."""
     disk_encryption: DiskEncryption | None = None
     """Encrypt the node's disks with these keys. Set this before the node is installed."""
-    data: Data = Field(default_factory=dict)
+    data: TemplateData = Field(default_factory=dict)
     """Free-form values for this node's patch templates."""
 
     _own_role: Role | None = PrivateAttr(default=None)

@@ -170,6 +170,11 @@ _INCREMENTED_KEYS = {"address": _increment, "vmId": _increment, "otherLinks": _i
 """The keys that count up within a range, and the function that increments each."""
 
 
+def is_counted(entry: object, key: str) -> bool:
+    """Return whether a key of a node's entry defines a range, or counts up within one."""
+    return key in RANGE_KEYS or (key in _INCREMENTED_KEYS and "count" in mapping(entry))
+
+
 def mapping(value: Any) -> Mapping[str, Any]:
     """Return ``value`` if it is a mapping, and an empty mapping otherwise."""
     return value if isinstance(value, Mapping) else {}

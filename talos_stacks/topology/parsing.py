@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TypeVar
 
@@ -36,12 +36,14 @@ def parse(draft: Draft, model_class: type[M]) -> tuple[list[Finding], M | None]:
     return errors, None
 
 
-def run_rules(rules: Iterable[Rule[M]], model: M, draft: Draft) -> tuple[list[Finding], list[Finding]]:
-    """Run rules and return their errors and warnings, skipping those that depend on an already invalid value."""
+def run_rules(
+    rules: Iterable[Rule[M]], model: M, draft: Draft, is_uncertain: Callable[[Finding], bool] = lambda _: False
+) -> tuple[list[Finding], list[Finding]]:
+    """Run rules and return their errors and warnings, skipping those that depend on an invalid or unknown value."""
     errors: list[Finding] = []
     warnings: list[Finding] = []
     for rule in rules:
-        if findings := list(_run_rule(rule, model, draft)):
+        if findings := [replace(found, also=()) for found in _run_rule(rule, model, draft) if not is_uncertain(found)]:
             (warnings if rule.warning or rule.only_warns_if(model) else errors).extend(findings)
     return errors, warnings
 
@@ -93,4 +95,4 @@ def _run_rule(rule: Rule[M], model: M, draft: Draft) -> Iterator[Finding]:
     for finding in rule.check(model):
         path = draft.original_path(finding.location.path)
         if not any(draft.is_replaced(related) for related in (path, *map(draft.original_path, finding.also))):
-            yield replace(finding, location=Location(path=path), also=())
+            yield replace(finding, location=Location(path=path))

@@ -8,6 +8,7 @@ from pydantic import AfterValidator
 from talos_stacks.findings import Finding
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.types import Interface, Text
+from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.utilities.trees import walk
 
 _QUOTES = tuple("\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb")
@@ -41,4 +42,4 @@ def _require_ascii(value: str) -> str:
 
 AsciiName = Annotated[Text, AfterValidator(_require_ascii)]
 """A name on a platform that has only ASCII names, such as a Proxmox VE datastore or a Scaleway Instance type."""
-Bridge = Annotated[Interface, AfterValidator(_require_ascii)]
+Bridge = Annotated[Interface, AfterValidator(_require_ascii), OutputKind.NAME]

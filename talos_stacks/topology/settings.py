@@ -31,6 +31,7 @@ from talos_stacks.topology.types import (
     distinct,
     sorted_tuple,
 )
+from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.topology.workload_ports import WorkloadPorts
 
 _SHORTEST_TRIAL = 10  # seconds
@@ -352,7 +353,7 @@ class Bootstrap(Model):
     effect on an existing cluster."""
 
 
-Networks = Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(distinct)]
+Networks = Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(distinct), OutputKind.NETWORK]
 
 
 class Firewall(Model):

@@ -17,7 +17,7 @@ from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode
 from talos_stacks.topology.link import Link
 from talos_stacks.topology.manifests import Manifests
 from talos_stacks.topology.migration import Migration
-from talos_stacks.topology.model import ADDRESS, Data, Exclusive, Model
+from talos_stacks.topology.model import ADDRESS, Exclusive, Model, TemplateData
 from talos_stacks.topology.network import ClusterNetwork
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.quorum import Loss
@@ -39,6 +39,7 @@ from talos_stacks.topology.settings import (
 )
 from talos_stacks.topology.talos_access import TALOS_ROLES
 from talos_stacks.topology.types import EndpointValue, Flag, Https, Name, OrFalse, Text
+from talos_stacks.topology.unknown_values import UnknownValues
 from talos_stacks.topology.zone_network import Site, Zone
 from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 from talos_stacks.utilities.sharing import once_per_object
@@ -151,7 +152,7 @@ class Topology(Model):
     """How changes are rolled out to running nodes: parallelism, timeouts, draining and reboots."""
     backup: Annotated[Backup | Literal[False] | None, OrFalse(Backup)] = None
     """Where etcd snapshots are stored. If omitted, they stay in the project. `false` turns the automatic ones off."""
-    data: Data = Field(default_factory=dict)
+    data: TemplateData = Field(default_factory=dict)
     """Free-form values for all patch templates."""
     waivers: tuple[Waiver, ...] = ()
     """Findings of the machine config checks to accept. Errors in the stack file itself cannot be waived."""
@@ -163,6 +164,12 @@ class Topology(Model):
     _talos_platforms: tuple[tuple[str, str], ...] = PrivateAttr(default=())
     _stack: str = PrivateAttr(default="")
     _settings: Settings = PrivateAttr(default=Settings())
+    _unknown: UnknownValues = PrivateAttr(default_factory=UnknownValues)
+
+    @property
+    def unknown(self) -> UnknownValues:
+        """The values that only substitute for Outputs, in a preview or before a cluster has waited for them."""
+        return self._unknown
 
     @property
     def settings(self) -> Any:

@@ -17,6 +17,7 @@ from talos_stacks.releases.versions import Contract, Version
 from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.model import reject
+from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.topology.versions import parse_contract, parse_version
 from talos_stacks.utilities.ports import TALOS_API_PORT
 
@@ -278,6 +279,8 @@ OpenStackId = Annotated[
     str,
     *typed(matching(_ID, "an OpenStack ID", _ID_HINT), "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", f"({_ID})"),
 ]
+OpenStackReference = Annotated[OpenStackId, OutputKind.ID]
+"""An ID that is only passed on to OpenStack. It decides no import, login or replacement."""
 Flag = StrictBool
 Integer = StrictInt
 _PERCENTAGE = r"([1-9][0-9]?|100)%"
@@ -320,14 +323,18 @@ AgeRecipient = Annotated[str, *typed(matching(_RECIPIENT, "an age recipient", _R
 SnapshotLocation = Annotated[
     str, *typed(matching(_LOCATION, "a snapshot location", _LOCATION_HINT), "s3://backups/homelab")
 ]
-Host = Annotated[str, *typed(parse_host, "k8s.example.net")]
-CertificateName = Annotated[str, *typed(parse_certificate_name, "k8s.example.net")]
+Host = Annotated[str, *typed(parse_host, "k8s.example.net"), OutputKind.HOST]
+CertificateName = Annotated[str, *typed(parse_certificate_name, "k8s.example.net"), OutputKind.HOST]
 Https = Annotated[str, *typed(parse_https, "https://example.net", r"https://.+")]
 Address = Annotated[IPv4Address, *typed(parse_address, "192.168.1.121")]
-AnyAddress = Annotated[IPv4Address | IPv6Address, *typed(parse_ip, "192.168.1.1")]
+AnyAddress = Annotated[IPv4Address | IPv6Address, *typed(parse_ip, "192.168.1.1"), OutputKind.ADDRESS]
 Network = Annotated[IPv4Network, *typed(parse_network, "192.168.1.0/24", _CIDR)]
 AnyNetwork = Annotated[IPv4Network | IPv6Network, *typed(parse_any_network, "10.244.0.0/16", _CIDR)]
 VersionValue = Annotated[Version, *typed(parse_version, "v1.13.9", r"v[0-9]+\.[0-9]+\.[0-9]+")]
 ContractValue = Annotated[Contract, *typed(parse_contract, "v1.13", r"v[0-9]+\.[0-9]+")]
-TalosEndpointValue = Annotated[Endpoint, *typed(parse_talos_endpoint, "talos.example.net:50001", r"[^/ ]+")]
-EndpointValue = Annotated[Endpoint, *typed(parse_endpoint, "https://k8s.example.net:6443", r"https://.+:[0-9]+/?")]
+TalosEndpointValue = Annotated[
+    Endpoint, *typed(parse_talos_endpoint, "talos.example.net:50001", r"[^/ ]+"), OutputKind.HOST
+]
+EndpointValue = Annotated[
+    Endpoint, *typed(parse_endpoint, "https://k8s.example.net:6443", r"https://.+:[0-9]+/?"), OutputKind.URL
+]

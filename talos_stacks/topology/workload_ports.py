@@ -9,6 +9,7 @@ from pydantic import AfterValidator, Field, PlainValidator, WithJsonSchema, mode
 from talos_stacks.findings import join_names
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.types import AnyNetwork, OneOrMany, distinct
+from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 NODE_PORTS = "30000-32767"
@@ -78,7 +79,7 @@ class WorkloadPorts(Model):
     metallb."""
     udp: _Ports = Field(default=(), examples=[[53]])
     """The UDP ports, in the same forms."""
-    sources: Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(distinct)] = ()
+    sources: Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(distinct), OutputKind.NETWORK] = ()
     """The networks that may reach the ports, besides the node networks and the pods."""
 
     @model_validator(mode="after")

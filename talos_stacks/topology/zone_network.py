@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, Field, model_validator
 
 from talos_stacks.topology.ip_families import Gateways, Subnets
-from talos_stacks.topology.model import Data, Model, reject
+from talos_stacks.topology.model import Data, Model, TemplateData, reject
 from talos_stacks.topology.types import (
     AnyAddress,
     Flag,
@@ -22,6 +22,7 @@ from talos_stacks.topology.types import (
     parse_proxy,
     typed,
 )
+from talos_stacks.topology.unknown_values import OutputKind
 
 _REGISTRY = r"(?!index\.docker\.io$)(\*|[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?)"
 _REGISTRY_HINT = "use the name as it appears in image references, such as docker.io"
@@ -34,8 +35,8 @@ def _parse_mirror(raw: object) -> str:
     return parse_https(raw)
 
 
-MirrorUrl = Annotated[str, *typed(_parse_mirror, "https://example.net", r"https://.+")]
-ProxyUrl = Annotated[str, *typed(parse_proxy, "http://proxy.example.net:3128")]
+MirrorUrl = Annotated[str, *typed(_parse_mirror, "https://example.net", r"https://.+"), OutputKind.URL]
+ProxyUrl = Annotated[str, *typed(parse_proxy, "http://proxy.example.net:3128"), OutputKind.URL]
 Registry = Annotated[str, *typed(matching(_REGISTRY, "a registry name", _REGISTRY_HINT), "", _REGISTRY)]
 """A registry name as used in image references, or ``*`` for all other registries."""
 Mirrors = dict[Registry, Annotated[tuple[MirrorUrl, ...], Field(min_length=1), AfterValidator(distinct)]]
@@ -114,7 +115,7 @@ class Zone(Site):
     """Whether the zone has a vote in the storage cluster's quorum, such as a Ceph monitor."""
     nodes: Data = Field(default_factory=dict)
     """Default values for any key of the zone's nodes. They override the role's, but not a node's own entry."""
-    data: Data = Field(default_factory=dict)
+    data: TemplateData = Field(default_factory=dict)
     """Free-form values for the patch templates of the zone's nodes."""
 
     @property

@@ -1,6 +1,8 @@
 """Walk and copy nested dicts and lists, such as parsed YAML or JSON."""
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import reduce
+from operator import getitem
 from typing import Any
 
 
@@ -16,6 +18,16 @@ def walk(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[Any, ..
     yield path, value
     for key, child in children(value):
         yield from walk(child, (*path, key))
+
+
+def value_at(tree: Any, path: tuple[Any, ...]) -> Any:
+    """Return the value at a path that exists."""
+    return reduce(getitem, path, tree)
+
+
+def put(tree: Any, path: tuple[Any, ...], value: object) -> None:
+    """Replace the value at a path."""
+    value_at(tree, path[:-1])[path[-1]] = value
 
 
 def values_under(key: str, value: Any) -> Iterator[Any]:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from talos_stacks.cli.project.revisions import tree
 from tools import ROOT
-from tools.bench import cpu_time, topologies
+from tools.bench import topologies
 from tools.bench.day_two_results import CommandsResult
 from tools.bench.sections import version_of
 from tools.bench.stage import BenchLab, lab_of
@@ -41,7 +41,7 @@ def measure_commands(rounds: int, revision: str | None = None) -> CommandsResult
         turns: dict[str, list[list[float]]] = {title: [] for title in _COMMANDS}
         for _ in range(rounds):
             for title, command in _COMMANDS.items():
-                turns[title].append([_cpu_seconds(lab, *command) for lab in labs])
+                turns[title].append([lab.cpu_seconds(*command) for lab in labs])
     seconds = {title: [*map(statistics.median, zip(*runs, strict=True))] for title, runs in turns.items()}
     return CommandsResult(seconds, version, dict.fromkeys(_AGAINST_PLAIN, seconds[_PLAIN][0]))
 
@@ -50,11 +50,6 @@ def measure_commands(rounds: int, revision: str | None = None) -> CommandsResult
 def _running_cluster(checkout: Path, number: int) -> Iterator[BenchLab]:
     """Start a checkout's own lab, and let its own program create the cluster. That also caches its bytecode."""
     with lab_of(topologies.cluster(_NODES, number), checkout=checkout) as lab:
-        _cpu_seconds(lab, *_UP)
-        _cpu_seconds(lab, *_HELP)
+        lab.cpu_seconds(*_UP)
+        lab.cpu_seconds(*_HELP)
         yield lab
-
-
-def _cpu_seconds(lab: BenchLab, *command: str) -> float:
-    """Return the CPU time of a command with Pulumi and its plugins, but without the simulator."""
-    return float(lab.output_of(sys.executable, "-P", cpu_time.__file__, *command).split()[-1])

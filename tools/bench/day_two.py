@@ -15,12 +15,13 @@ from tools.bench.contracts import measure_contracts
 from tools.bench.day_two_report import write
 from tools.bench.day_two_results import KubernetesResult, KubernetesTimes, Result, UpgradeResult
 from tools.bench.outages import measure_outages
+from tools.bench.outputs import measure_outputs
 from tools.bench.sections import DOCUMENT
 from tools.bench.stage import BenchLab, bench_lab
 from tools.bench.state_writes import measure_state
 from tools.bench.status import measure_status
 
-PARTS = ("commands", "state", "kubernetes", "talos", "talos-slow", "outages", "status", "contracts")
+PARTS = ("commands", "state", "kubernetes", "talos", "talos-slow", "outages", "status", "contracts", "outputs")
 NEXT_TALOS, PEER_TALOS = (f"{DEFAULT_TALOS.contract}.{DEFAULT_TALOS.patch + step}" for step in (1, 2))
 NEXT_KUBERNETES = [f"{DEFAULT_KUBERNETES.contract}.{DEFAULT_KUBERNETES.patch + step}" for step in (1, 2)]
 """The patch releases after the ones that a generated cluster starts with."""
@@ -50,8 +51,14 @@ def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple
         yield "outages", measure_outages(NEXT_TALOS, PEER_TALOS)
     if "status" in parts:
         yield "status", measure_status(options.status, options.rounds, options.against)
+    yield from _measure_previews(parts, options.status, options.rounds)
+
+
+def _measure_previews(parts: Sequence[str], nodes: int, rounds: int) -> Iterator[tuple[str, Result]]:
     if "contracts" in parts:
-        yield "contracts", measure_contracts(options.status, options.rounds)
+        yield "contracts", measure_contracts(nodes, rounds)
+    if "outputs" in parts:
+        yield "outputs", measure_outputs(nodes, rounds)
 
 
 def measure_upgrade(stage: BenchLab) -> UpgradeResult:
@@ -91,7 +98,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--upgrade", type=int, default=50, metavar="NODES")
     parser.add_argument("--slow-upgrade", type=int, default=13, metavar="NODES", help="the size for talos-slow")
     parser.add_argument("--slow-speed", type=float, default=2.0, metavar="SPEED", help="LAB_SPEED for talos-slow")
-    parser.add_argument("--status", type=int, default=200, metavar="NODES", help="the size for status and contracts")
+    parser.add_argument("--status", type=int, default=200, metavar="NODES", help="the size for the last three parts")
     parser.add_argument("--rounds", type=int, default=5, help="runs of a command per median (default: 5)")
     parser.add_argument(
         "--against", metavar="REVISION", help="also measure the commands and `status` of this Git revision"

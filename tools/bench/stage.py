@@ -15,7 +15,7 @@ from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.run import Run
 from tools import ROOT
-from tools.bench import processes, topologies
+from tools.bench import cpu_time, processes, topologies
 from tools.bench.processes import Cost
 
 BARE = "bare"
@@ -78,6 +78,10 @@ class BenchLab:
     def output_of(self, *command: str) -> str:
         """Run a command in the project, inside the lab, and return its standard output."""
         return self._lab("run", topologies.STACK, "--", *command)
+
+    def cpu_seconds(self, *command: str) -> float:
+        """Return the CPU time of a command with Pulumi and its plugins, but without the simulator."""
+        return float(self.output_of(sys.executable, "-P", cpu_time.__file__, *command).split()[-1])
 
     def preview(self, project: Path | None = None) -> Cost:
         """Run a preview as `make preview` does."""

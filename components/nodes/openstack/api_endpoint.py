@@ -7,8 +7,8 @@ from pulumi_openstack import loadbalancer, networking
 
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.openstack.rules import load_balancer_addresses
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
+from ...outputs.unknown import derived
 from .network import Network
 from .provider import settings_of
 
@@ -68,7 +68,7 @@ def _load_balancer(
         region=region,
         loadbalancer_id=balancer.id,
         protocol="TCP",
-        protocol_port=topology.endpoint.port or KUBERNETES_API_PORT,
+        protocol_port=derived(topology, topology.endpoint.port, topology.endpoint_given),
         timeout_client_data=_IDLE_TIMEOUT_MS,
         timeout_member_data=_IDLE_TIMEOUT_MS,
         opts=opts,

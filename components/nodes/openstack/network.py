@@ -9,6 +9,7 @@ from pulumi_openstack import networking
 from talos_stacks.topology import Topology
 from talos_stacks.topology.types import AnyAddress, AnyNetwork
 
+from ...outputs.unknown import derived
 from .provider import settings_of
 
 
@@ -65,7 +66,7 @@ def _subnet(
     name: str, topology: Topology, cidr: AnyNetwork, network: pulumi.Input[str], opts: pulumi.ResourceOptions
 ) -> networking.Subnet:
     gateway = next(address for address in topology.network.gateways if address.version == cidr.version)
-    start, end = _allocation_pool(cidr, gateway)
+    start, end = (derived(topology, str(address), f"{cidr} {gateway}") for address in _allocation_pool(cidr, gateway))
     return networking.Subnet(
         name,
         name=topology.name,
@@ -77,7 +78,7 @@ def _subnet(
         dns_nameservers=[str(server) for server in topology.network.nameservers if server.version == cidr.version],
         # Servers read their addresses from the config drive, and a DHCP server would take addresses for itself.
         enable_dhcp=False,
-        allocation_pools=[networking.SubnetAllocationPoolArgs(start=str(start), end=str(end))],
+        allocation_pools=[networking.SubnetAllocationPoolArgs(start=start, end=end)],
         opts=opts,
     )
 

@@ -9,6 +9,7 @@ from talos_stacks.machineconfig import DiskImage
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
+from ...outputs.unknown import hide_substitutes
 from ..base import PlatformArgs, image_timeouts
 from . import guest_agent
 from .api_endpoint import create_api_endpoint
@@ -55,7 +56,12 @@ class Platform(pulumi.ComponentResource):
         self._images: dict[str, images.Image] = {}
         for node in topology.nodes:
             self.image(node)
-        self.register_outputs({"images": [image.id for image in self._images.values()], **gateway_outputs(topology)})
+        self.register_outputs(
+            {
+                "images": [image.id for image in self._images.values()],
+                **hide_substitutes(topology, gateway_outputs(topology)),
+            }
+        )
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's server runs, or None if Nova does not answer."""

@@ -49,7 +49,7 @@ def _group(
     successors = _successors_of_open_rules(desired, deployed_names) if topology.platform.port_forward_mode else {}
     deployed_names = {**deployed_names, **successors}
     for rule in desired:
-        name = f"{kind}-{rule.name}"
+        name = topology.unknown.mask(f"{kind}-{rule.name}")
         delete_first = True if rule in successors else None
         aliases = [pulumi.Alias(name=old) for old in {deployed_names.get(rule, name)} - {name}]
         rules.append(

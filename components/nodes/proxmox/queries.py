@@ -54,7 +54,7 @@ class Queries:
             for hint in credential_hints(str(error)):
                 pulumi.log.warn(hint)
             return None
-        return bool(result["status"] != "stopped")
+        return bool(result["status"] != "stopped") if result else None  # A provider with an unknown token is not asked.
 
     async def has_tpm(self, node: ProxmoxNode) -> bool | None:
         """Return whether the VM with a node's ID has a TPM, or None if that is unknown."""

@@ -9,6 +9,7 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.scaleway.rules import load_balancer_addresses
 from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
+from ...outputs.unknown import derived
 from .deployed import Deployed
 from .network import Network
 from .provider import settings_of
@@ -53,7 +54,7 @@ def create_load_balancer(
         name=name,
         lb_id=balancer.id,
         backend_id=_backend(topology, balancer, opts).id,
-        inbound_port=topology.endpoint.port or KUBERNETES_API_PORT,
+        inbound_port=derived(topology, topology.endpoint.port, topology.endpoint_given),
         timeout_client=_IDLE_TIMEOUT,
         acls=_access_rules(topology),
         opts=pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=[checked])),

@@ -22,8 +22,11 @@ T = TypeVar("T")
 
 async def query(key: pulumi.Output[str], subject: str, request: Callable[[Client], Awaitable[T]]) -> T | None:
     """Return the result of a request, or None if it fails."""
+    secret = await key.future()
+    if secret is None:  # A preview does not know a secret of the program.
+        return None
     try:
-        async with platform_client(ScalewayLogin(str(await key.future()), LOOKUP_TIMEOUT)) as client:
+        async with platform_client(ScalewayLogin(secret, LOOKUP_TIMEOUT)) as client:
             return await request(client)
     except ScalewayError as error:
         pulumi.log.warn(f"could not check the {subject}: {error}")

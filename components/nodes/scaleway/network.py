@@ -11,6 +11,7 @@ from pulumiverse_scaleway import network as vpc
 from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.topology import Topology
 
+from ...outputs.unknown import hide_substitutes
 from ..base import FoundationNetwork
 from .provider import Locality, locality_of, settings_of
 
@@ -51,7 +52,8 @@ def get_or_create_network(
         return Network(foundation_network.network, locality, foundation_network.gateway, tags=tags)
     if settings.private_network:
         gateway_id = locality.zoned(gateway.id) if gateway.id else None
-        return Network(locality.regional(settings.private_network), locality, gateway_id, tags=tags)
+        network_id, gateway_id = hide_substitutes(topology, [locality.regional(settings.private_network), gateway_id])
+        return Network(network_id, locality, gateway_id, tags=tags)
     (nodes,) = [subnet for subnet in topology.network.nodes if isinstance(subnet, IPv4Network)]
     assert gateway.ip and gateway_address  # noqa: S101 - validation requires both for a new network
     created = Network(

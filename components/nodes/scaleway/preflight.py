@@ -38,7 +38,7 @@ async def require_possible(args: PlatformArgs, deployed: Deployed) -> None:
     """Raise ``pulumi.RunError`` with all errors that need Scaleway's API or the foundation's outputs to be found."""
     topology, network, key = args.topology, args.foundation_network, args.config.require_secret(SECRET_KEY)
     network_id = await pulumi.Output.from_input(network.network).future() if network and deployed.nics else None
-    errors = list(check_network(topology, deployed, network_id))
+    errors = topology.unknown.certain(check_network(topology, deployed, network_id))
     by_locality: dict[Locality, list[ScalewayNode]] = {}
     for node in topology.nodes:
         by_locality.setdefault(deployed.locality_of(topology, node), []).append(instance_of(node))
@@ -56,7 +56,9 @@ async def require_possible(args: PlatformArgs, deployed: Deployed) -> None:
 async def _check_gateway(topology: Topology, key: pulumi.Output[str]) -> list[Finding]:
     """Check that the zone has the gateway of an existing network. A missing one looks like one yet to be created."""
     settings = settings_of(topology)
-    if not (settings.port_forward_mode and settings.private_network):
+    if not (settings.port_forward_mode and settings.private_network) or topology.unknown.is_in(
+        settings.gateway.address
+    ):
         return []
     address = str(settings.gateway.address)
     if await query(key, "gateway", lambda client: Gateway(client, settings.zone, address).exists()) is not False:

@@ -29,7 +29,7 @@ def check_route_to_new_machines(topology: Topology) -> Finding | None:
     if topology.platform.port_forward_mode:
         return None
     for node in topology.nodes:
-        if problem := _describe_route(topology, node):
+        if not topology.unknown.is_in(node.address) and (problem := _describe_route(topology, node)):
             message = (
                 f"{problem}; unless a router or VPN leads there, the update cannot configure {node.name}, and fails"
                 " after its machines have started"

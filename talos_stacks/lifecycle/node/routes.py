@@ -17,12 +17,14 @@ def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = (
     """
     access, nodes = topology.remote_access, (*topology.nodes, *topology.retiring)
     desired = [str(node.address) for node in nodes if node.is_controlplane]
+    url, is_invented = access.kubernetes_url, topology.unknown.invented.is_in
     proxies = address_map.Proxies(
-        control_planes=list(dict.fromkeys((*members, *desired))),
-        talos=[endpoint.host_port for endpoint in access.talos_endpoints],
-        kubernetes=access.kubernetes_url.host_port if access.kubernetes_url else "",
+        control_planes=[address for address in dict.fromkeys((*members, *desired)) if not is_invented(address)],
+        talos=[endpoint.host_port for endpoint in access.talos_endpoints if not is_invented(endpoint)],
+        kubernetes=url.host_port if url and not is_invented(url) else "",
     )
-    address_map.use(port_forwards.forwarded_addresses(topology, left), proxies)
+    forwards = port_forwards.forwarded_addresses(topology, left)
+    address_map.use({source: target for source, target in forwards.items() if not is_invented(target)}, proxies)
 
 
 def talos_servers(topology: Topology) -> list[str]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import NOTHING, Finding, did_you_mean, plural
+from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, plural
 from talos_stacks.topology.labels import CONTROL_PLANE_LABELS, ROLE_LABEL, worker_may_set
 from talos_stacks.topology.role import ROLES
 from talos_stacks.topology.topology import Topology
@@ -15,8 +15,11 @@ def check_unique_names(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.nodes):
         if node.name in first_index:
             other = first_index[node.name]
-            message = f"is also the name of the node at {topology.nodes[other].address}"
-            also = (("nodes", other, "address"),)
+            address = topology.nodes[other].address
+            message = f"is also the name of the node at {address}"
+            also: tuple[Path, ...] = (("nodes", other, "address"),)
+            if topology.unknown.is_in(address):  # This error must not wait for the address.
+                message, also = "is also the name of an earlier node", ()
             yield Finding.at(("nodes", index, "name"), node.name, message, "give each node its own name", also)
         first_index.setdefault(node.name, index)
 

@@ -10,7 +10,8 @@ from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.node import Node, Platform, PortForwardMode
 from talos_stacks.topology.platforms.openstack.node import BootVolume, OpenStackNode
 from talos_stacks.topology.role import MachineType
-from talos_stacks.topology.types import Address, Flag, Https, OpenStackId, Text, distinct
+from talos_stacks.topology.types import Address, Flag, Https, OpenStackId, OpenStackReference, Text, distinct
+from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.topology.volume import LocalVolume, SizedDisk
 
 Policy = Literal["anti-affinity", "soft-anti-affinity"]
@@ -30,11 +31,11 @@ class User(Model):
 class Subnet(Model):
     """An existing network and its subnets."""
 
-    id: OpenStackId
+    id: OpenStackReference
     """The ID of the existing network."""
-    subnet: OpenStackId
+    subnet: OpenStackReference
     """The ID of the subnet that matches the IPv4 range in `network.nodes`."""
-    ipv6_subnet: OpenStackId | None = None
+    ipv6_subnet: OpenStackReference | None = None
     """The ID of the subnet that matches the IPv6 range in `network.nodes`. Required if the nodes use IPv6."""
     port_security: Flag = True
     """Whether the network has port security. Without it, no security groups and allowed address pairs are set, and only
@@ -44,7 +45,7 @@ class Subnet(Model):
 class FloatingGateway(Model):
     """The floating IP whose ports forward to the nodes. It needs Neutron's port forwarding extension."""
 
-    address: Annotated[Address, Exclusive("floating IP")] = Field(examples=["203.0.113.20"])
+    address: Annotated[Address, Exclusive("floating IP"), OutputKind.PUBLIC_ADDRESS] = Field(examples=["203.0.113.20"])
     """An unattached floating IP of the project. Create it in advance, because it is part of the node certificates."""
 
 
@@ -96,7 +97,7 @@ class OpenStackSettings(Platform):
     network: Subnet | None = None
     """An existing network for the servers. By default, a network, subnet and router are created, and the cloud takes
     its own addresses from the last quarter of the subnet."""
-    external_network: OpenStackId | None = None
+    external_network: OpenStackReference | None = None
     """The ID of the external network for the new router. Required unless `network` names an existing network."""
     image_format: Literal["qcow2", "raw"] = "qcow2"
     """The format of the boot images. Clouds that use Ceph prefer raw."""
@@ -106,18 +107,18 @@ class OpenStackSettings(Platform):
     """How servers are spread across hosts. A server joins its group only when it is created."""
     boot_volume: BootVolume | None = None
     """The default boot volume for servers. If omitted, servers boot from their flavor's disk."""
-    security_groups: Annotated[tuple[OpenStackId, ...], AfterValidator(distinct)] = ()
+    security_groups: Annotated[tuple[OpenStackReference, ...], AfterValidator(distinct)] = ()
     """The IDs of extra security groups for workers, such as for user traffic. Every server also gets the cluster's own
     group."""
     routes_pods: Flag = False
     """Allow pod addresses on the servers' ports, for a CNI that does not tunnel, such as Cilium with native routing."""
     load_balancer: Flag = False
     """Create a load balancer for the Kubernetes API, at the address in `apiServer.loadBalancers`."""
-    load_balancer_pool: Annotated[OpenStackId | None, Exclusive("load balancer pool")] = None
+    load_balancer_pool: Annotated[OpenStackReference | None, Exclusive("load balancer pool")] = None
     """The ID of an existing load balancer pool, such as a kubeadm cluster's, to add the control plane nodes to."""
-    vip_port: Annotated[OpenStackId | None, Exclusive("port")] = None
+    vip_port: Annotated[OpenStackReference | None, Exclusive("port")] = None
     """The ID of an existing port that reserves `network.vip`. By default, one is created."""
-    floating_address: Annotated[Address | None, Exclusive("floating IP")] = Field(
+    floating_address: Annotated[Address | None, Exclusive("floating IP"), OutputKind.PUBLIC_ADDRESS] = Field(
         default=None, examples=["203.0.113.10"]
     )
     """A floating IP of the project to attach to the load balancer or, without one, to the VIP."""

@@ -116,7 +116,9 @@ def check_vm_ids(topology: Topology) -> Iterator[Finding]:
     owners: dict[int, str] = {}
     for index, node in _nodes(topology):
         loc: Path = ("nodes", index, "vmId")
-        if node.vm_id < 100:
+        if "vm_id" not in node.model_fields_set and topology.unknown.is_in(node.address):
+            yield Finding.at(loc, NOTHING, "is required if the node's address is an Output", "set a free VM ID")
+        elif node.vm_id < 100:
             message = f"is the last octet of {node.address}, but Proxmox VM IDs start at 100"
             alternative = ", or use an address that ends in 100 or more" if node.address.version == 4 else ""
             hint = f"set vmId on the node{alternative}"

@@ -15,6 +15,7 @@ from talos_stacks.topology.port_forwards import forwarded_addresses
 from talos_stacks.topology.role import MachineType
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import Address, StackName, matching, typed
+from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, Volume
 
 _ZONE = r"[a-z]{2}-[a-z]{3}-[1-9]"
@@ -46,14 +47,14 @@ def _gateway_ports(forwards: "TalosApi", topology: Topology) -> Iterable[str]:
 class Gateway(Model):
     """The public gateway, which is the only route into and out of the private network."""
 
-    address: Address = Field(examples=["203.0.113.10"])
+    address: Annotated[Address, OutputKind.PUBLIC_ADDRESS] = Field(examples=["203.0.113.10"])
     """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
-    ip: Annotated[Id | None, Exclusive("public address")] = None
+    ip: Annotated[Id | None, Exclusive("public address"), OutputKind.ID] = None
     """The ID of the public address, from `scw vpc-gw ip create`. Required to create a gateway, and not allowed with
     `platform.foundation` or `platform.privateNetwork`."""
     type: AsciiName = "VPC-GW-S"
     """The Scaleway gateway type, if the stack creates the gateway."""
-    id: Id | None = None
+    id: Annotated[Id | None, OutputKind.ID] = None
     """The ID of the existing gateway of `platform.privateNetwork`. Required for `talosApi.open: true`."""
 
 
@@ -107,9 +108,9 @@ class ScalewaySettings(Platform):
     foundation: StackName | None = Field(default=None, examples=["staging-foundation"])
     """The stack whose foundation provides the private network and gateway; it can be this stack. By default, the
     cluster has its own network."""
-    vpc: Id | None = None
+    vpc: Annotated[Id | None, OutputKind.ID] = None
     """The ID of the VPC to create the private network in. By default, a new VPC is created."""
-    private_network: Id | None = None
+    private_network: Annotated[Id | None, OutputKind.ID] = None
     """The ID of an existing private network that matches `network.nodes` and has a gateway that advertises the default
     route. By default, a network is created."""
     gateway: Gateway
