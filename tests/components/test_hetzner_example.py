@@ -1,0 +1,84 @@
+"""The example program for Hetzner Cloud, under mocks. `make check` type-checks it against pulumi-hcloud."""
+
+import shutil
+import zlib
+
+import pulumi
+import pytest
+from talos_stacks.components.testing.engine import Monitor
+
+from talos_stacks import run_with_mocks
+from tests.checkout import ROOT
+from tests.components.test_run_with_mocks import no_network  # noqa: F401 - an autouse fixture
+
+pytestmark = pytest.mark.slow
+
+ADMIN, LOAD_BALANCER = "192.0.2.0/28", "192.0.2.200"
+ADDRESSES = {
+    "cp-1": "203.0.113.17",
+    "cp-2": "198.51.100.4",
+    "cp-3": "192.0.2.99",
+    "worker-1": "198.51.100.204",
+    "worker-2": "203.0.113.250",
+}
+SERVER = "hcloud:index/server:Server"
+EXAMPLE = ROOT / "docs/examples/hetzner"
+
+
+def id_of(name):
+    return zlib.crc32(name.encode())
+
+
+class Hetzner(pulumi.runtime.Mocks):
+    """Assigns numeric IDs and scattered addresses."""
+
+    def __init__(self, *, has_resources=True):
+        self.has_resources = has_resources
+
+    def new_resource(self, args):
+        if not args.typ.startswith("hcloud:"):
+            return None, {}
+        outputs = {"ipAddress": ADDRESSES.get(args.name), "ipv4": LOAD_BALANCER}
+        return str(id_of(args.name)), outputs if self.has_resources else {}
+
+    def call(self, args):
+        return {}, []
+
+
+def run(mocks, folder=EXAMPLE, **config):
+    config = {f"hetzner:{key}": value for key, value in {"adminNetwork": ADMIN, **config}.items()}
+    return run_with_mocks(folder=folder, config=config, mocks=mocks)
+
+
+def test_first_preview_shows_every_node_and_the_url_for_the_snapshot():
+    stack = run(Hetzner(has_resources=False))
+    assert stack.outputs["imageUrl"].endswith("/hcloud-amd64.raw.xz")
+    assert stack.resources[SERVER].keys() == stack.resources["talos-lifecycle:index:Membership"].keys() == {*ADDRESSES}
+
+
+def test_nodes_are_behind_the_firewall_and_the_load_balancer_and_keep_their_snapshot(monkeypatch):
+    ignored, register = {}, Monitor.RegisterResource
+
+    def record(monitor, request):
+        ignored[request.type, request.name] = list(request.ignoreChanges)
+        return register(monitor, request)
+
+    monkeypatch.setattr(Monitor, "RegisterResource", record)
+    stack = run(Hetzner(), snapshot="4711")
+    for name, address in ADDRESSES.items():
+        server, config = stack.resources[SERVER][name], stack.machine_configs[name]
+        assert (server["image"], ignored[SERVER, name]) == ("4711", ["image"])
+        assert server["firewallIds"] == [id_of("nodes")] and "userData" not in server
+        assert f"https://{LOAD_BALANCER}:6443" in config and "/hcloud-installer/" in config
+        assert [other for other in ADDRESSES.values() if f"{other}/32" in config] == [address]
+    admitted = {ADMIN, *(f"{address}/32" for address in (LOAD_BALANCER, *ADDRESSES.values()))}
+    rules = stack.resources["hcloud:index/firewall:Firewall"]["nodes"]["rules"]
+    assert {rule["protocol"]: set(rule["sourceIps"]) for rule in rules} == {"tcp": admitted, "udp": admitted}
+
+
+def test_invalid_topology_fails_with_its_error_while_the_machines_are_held(tmp_path):
+    """The SDK then stops the servers of the machines' hooks at once, which must not crash the process."""
+    program = (EXAMPLE / "__main__.py").read_text().replace('"name": "hetzner"', '"nmae": "hetzner"')
+    (shutil.copytree(EXAMPLE, tmp_path / "project") / "__main__.py").write_text(program)
+    with pytest.raises(pulumi.RunError, match='did you mean "name"'):
+        run(Hetzner(), tmp_path / "project")
