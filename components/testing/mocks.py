@@ -55,7 +55,7 @@ class ClusterMocks(Mocks):
             return generate_rotated_secrets({}, plain(args.inputs))
         if args.typ == tokens.CONFIGURATION_APPLY:
             self._configs[args.inputs["node"]] = plain(args.inputs.get("machineConfigurationInput"))
-        if args.typ == tokens.KUBECONFIG:
+        if args.typ == tokens.KUBECONFIG and isinstance(self._configs.get(args.inputs["node"]), str):  # may be unknown
             return {"kubeconfigRaw": self.kubeconfig_of(args.inputs["node"])}
         return _CONSTANT_OUTPUTS.get(args.typ, {})
 
