@@ -231,12 +231,16 @@ class BringUpSteps:
             delete_before_replace=True,
             hooks=self._membership_hooks,
         )
-        control_planes = [*self._control_planes, *(migration.control_planes if migration else ())]
+        control_planes = [*self._control_planes, *(migration.control_planes if migration else self._old_machines)]
         roster = self._args.roster.only([node.name, *(self._departing if node.is_controlplane else ())])
         if self._inherited.depends_on is not None:
             options = options.merge(self._inherited)
         membership = Membership(self._args.topology, provisioned, control_planes, options, roster)
         self._registry.memberships[node.name] = membership
+
+    @cached_property
+    def _old_machines(self) -> Sequence[Node]:
+        return self._deployed.old_control_planes(self._args.topology)
 
     @cached_property
     def _departing(self) -> Set[str]:

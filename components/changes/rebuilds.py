@@ -42,7 +42,7 @@ def check_rebuilds(change: StackChange, replaced: Collection[str], rebuilt: Coll
         yield from _check_kubernetes(change, f"the replacement of {join_names(control_planes)}")
     elif new := missing_voters(change.topology, change.state):
         yield from _check_kubernetes(change, f"the addition of {join_names(new)}")
-    if rebuilt:
+    if rebuilt := {*rebuilt, *change.state.new_machines}:
         names = join_names(sorted(rebuilt))
         yield from _check_rotations(change, names)
         yield from _check_moves(change, names, rebuilt)

@@ -253,6 +253,10 @@ class Rollout:
         interrupted, node = await self._preparation.interrupted(), self._state.on_old_machine(node)
         return await self._gates.scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
 
+    async def check_new_machine(self, node: Node) -> None:
+        """Raise ``pulumi.RunError`` unless a new machine answers and fits its config. The old one still runs."""
+        await self._gates.hardware.check(node, is_new=True)
+
     async def wait_for_successors(self) -> None:
         """In a kubeadm migration, raise ``pulumi.RunError`` unless every node that has joined can take pods.
 

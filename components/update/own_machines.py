@@ -5,7 +5,7 @@ Pulumi deletes the old machine last. A machine that is deleted first takes its M
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Set
 from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -51,14 +51,12 @@ class NewMachines:
     """Those whose old machine no longer exists."""
 
 
-def check_machines(given: GivenTopology, held: HeldMachines | None, topology: Topology, state: StateIndex) -> None:
+def check_machines(given: GivenTopology, held: HeldMachines | None, topology: Topology, owned: Set[str]) -> None:
     """Raise ``pulumi.RunError`` unless the cluster can gate every change of its nodes' machines."""
-    memberships = state.recorded(tokens.MEMBERSHIP)
     errors = []
     for node in (*topology.nodes, *topology.retiring):
         resource, path = given.machines.get(node.name), (*topology.place_of(node), "machine")
-        had_machine = node.name in memberships and memberships[node.name].inputs.get(MACHINE)
-        if resource is None and had_machine and not node.retire:
+        if resource is None and node.name in owned and not node.retire:
             message = f"is missing, so Pulumi could delete the machine of {node.name} without a drain"
             errors.append(Finding.at(path, NOTHING, message, "restore it, or remove the node's whole entry"))
         elif resource and (problem := _find_problem(resource, given, held, topology)):
@@ -82,12 +80,11 @@ def _find_problem(
     return None
 
 
-def with_departed(values: Mapping[str, Any], stored: Mapping[str, Any] | None, state: StateIndex) -> Mapping[str, Any]:
+def with_departed(values: Mapping[str, Any], stored: Mapping[str, Any] | None, owned: Set[str]) -> Mapping[str, Any]:
     """Return a topology with a retiring entry for each node that the program has dropped together with its machine."""
-    members = {name for name, item in state.recorded(tokens.MEMBERSHIP).items() if item.inputs.get(MACHINE)}
-    if not (members and stored):
+    if not (owned and stored):
         return values
-    dropped = members - {entry.get("name") for entry in values["nodes"]}
+    dropped = owned - {entry.get("name") for entry in values["nodes"]}
     entries = [{**entry, "retire": True, "hold": False} for entry in stored["nodes"] if entry.get("name") in dropped]
     if not entries:
         return values
@@ -161,7 +158,9 @@ class MachineSteps:
         if self._is_serial:  # The turn must not go to a machine that waits for another.
             await wait_for_dependencies(machine.props, machine.opts)
         async with self._turn if self._is_serial else nullcontext():
-            may_delete = machine.is_deleted_first and not any(self._obstacles(node))
+            # A node that has lost its machine rejoins only after all machines have taken their steps.
+            is_alone = not self._is_running(node) or not (self._replaced | self._gone) - {node.name}
+            may_delete = machine.is_deleted_first and is_alone and not any(self._obstacles(node))
             with _machine_turn(stored) if may_delete else nullcontext():
                 machine.release()
                 current = await resource.id.future()
@@ -174,7 +173,7 @@ class MachineSteps:
             self._reject(node, self._address_conflicts(node))
 
     def _before_create(self, node: Node, _: pulumi.ResourceHookArgs) -> None:
-        if self._machine(node).is_deleted_first and self._memberships[node.name].inputs.get(MACHINE):
+        if self._machine(node).is_deleted_first and node.name in self._deployed.own_machines:
             self._gone.add(node.name)
         else:
             self._reject(node, (*self._obstacles(node), *self._address_conflicts(node)))
@@ -199,7 +198,7 @@ class MachineSteps:
         if not self._is_running(node):
             return
         deployed, keep = self._deployed, "keep the machine, for example with ignore_changes"
-        if not self._memberships[node.name].inputs.get(MACHINE):
+        if node.name not in deployed.own_machines:
             yield "gets its `machine` and a new machine at once; add that key in an update of its own"
         if node.hold:
             yield f"is held, but its machine would be replaced; {keep}, or remove its `hold`"
@@ -213,14 +212,6 @@ class MachineSteps:
         control_planes = {name for name, applied in deployed.nodes.items() if applied.is_controlplane}
         if control_planes == {node.name}:
             yield f"is the only control plane, and has all etcd data; {keep}, or first add another control plane"
-        others = (self._replaced | self._gone) - {node.name}
-        if not self._machine(node).is_deleted_first:
-            others &= control_planes if node.is_controlplane else set()
-        if others:
-            yield (
-                f"would be replaced in the same update as {min(others)}, but an update replaces one control plane;"
-                " give the machines ignore_changes for that input, and replace each with `talos-stacks replace NODE`"
-            )
 
     def _has_fixed_address(self, node: Node) -> bool:
         """An address that is known before the machine's step does not come from that machine."""

@@ -58,7 +58,7 @@ class Planning:
         previous = await self._change_machines(previous, readers, last, state)
         settings = await given.resolve(last)
         secret_sources = await self._config.resolve()
-        values = with_departed(settings.values, stored, state)
+        values = with_departed(settings.values, stored, previous.deployed.own_machines)
         if given.is_plain and values is settings.values:
             plan = self.draft
         else:
@@ -73,12 +73,12 @@ class Planning:
     async def _change_machines(
         self, previous: Previous, readers: StateReaders, last: Mapping[str, Any], state: StateIndex
     ) -> Previous:
-        given, topology = self._given, self.topology
+        given, topology, owned = self._given, self.topology, previous.deployed.own_machines
         if self._held and previous.deployed.memberships:
             draft = given.draft(last)
-            topology = load_settings(replace(draft, values=with_departed(draft.values, stored_topology(state), state)))
+            topology = load_settings(replace(draft, values=with_departed(draft.values, stored_topology(state), owned)))
             readers.addresses.use(topology)  # The gates reach the nodes as the last update did.
-        check_machines(given, self._held, topology, state)
+        check_machines(given, self._held, topology, owned)
         if self._held is None:
             return previous
         new = await MachineSteps(given, self._held, topology, previous.deployed, state).run()

@@ -10,6 +10,7 @@ from talos_stacks.deployed.rotation_state import unfinished_rotations
 from talos_stacks.deployed.secrets import DeployedSecrets
 from talos_stacks.lifecycle.address_move.spec import Move, find_moves
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
+from talos_stacks.lifecycle.node_removal.spec import MACHINE
 from talos_stacks.lifecycle.rollout.difference import InstalledTalos as InstalledTalos
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
@@ -189,6 +190,8 @@ class DeployedState(DeployedCluster):
     """The manifest that each Secret of a chart or folder was split from, by ``namespace/name``."""
     record: ChangeRecord = field(default_factory=ChangeRecord, kw_only=True)
     """What updates have remembered about earlier changes."""
+    own_machines: Set[str] = field(default=frozenset(), kw_only=True)
+    """The members whose machines the user's program has created."""
     new_machines: Set[str] = field(default=frozenset(), kw_only=True)
     """The members for which the user's program has created another machine. Only an update knows them."""
     lost_machines: Set[str] = field(default=frozenset(), kw_only=True)
@@ -221,6 +224,7 @@ class DeployedState(DeployedCluster):
             secret_origins=(state.only(tokens.MANIFEST_SECRETS) or _NO_RESOURCE).input("origins") or {},
             member_addresses={name: _string(item.input("address")) for name, item in memberships.items()},
             member_roles={name: _string(item.input("machineType")) for name, item in memberships.items()},
+            own_machines=frozenset(name for name, item in memberships.items() if item.inputs.get(MACHINE)),
             creation_errors={name: machine.creation_error for name, machine in cluster.machines.items()},
             machine_zones=machine_zones(cluster),
             boot_images=boot_images(cluster),
@@ -371,6 +375,11 @@ class DeployedState(DeployedCluster):
     def on_old_machine(self, node: Node) -> Node:
         """Return a node where it runs until this update replaces it. A new machine may have another address."""
         return node.at_address(self.locations[node.name]) if node.name in self.new_machines else node
+
+    def old_control_planes(self, topology: Topology) -> list[Node]:
+        """Return the control planes that leave etcd for a new machine at another address."""
+        located = ((node, self.on_old_machine(node)) for node in topology.controlplanes)
+        return [old.model_copy(update={"retire": True}) for node, old in located if old != node]
 
     def kubernetes_images_of(self, name: str) -> dict[str, str]:
         """Return the image of each Kubernetes component on a node. It is empty for a new node."""

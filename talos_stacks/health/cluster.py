@@ -142,8 +142,8 @@ async def _other_members(
     if not others:
         return [], EtcdCluster.of(())
     cluster = await poll_until(others[0], probe, wait_options)
-    joined = {member.view.name for member in cluster.members if member.view and member.view.has_talos}
-    return [node for node in others if node.name in joined], cluster
+    joined = {member.view.address for member in cluster.members if member.view and member.view.has_talos}
+    return [node for node in others if str(node.address) in joined], cluster
 
 
 def _unmet(waiting_for: str, reasons: Sequence[Reason]) -> Unmet | None:

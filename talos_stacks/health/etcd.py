@@ -131,12 +131,14 @@ async def views(client_pool: ClientPool, control_planes: Sequence[Addressable]) 
     """Query every control plane in the stack file, and every etcd member that is not one of them.
 
     A control plane that is being removed is included only while it is still a member. Without kubeadm credentials,
-    all kubeadm control planes are assumed to be gone.
+    all kubeadm control planes are assumed to be gone. A node's next machine is left out while its old one is a member.
     """
     nodes = reachable(client_pool, control_planes)
     known = list(await asyncio.gather(*(_view(client_pool, node) for node in nodes)))
     if member_views := [member.view for member in EtcdCluster.of(known).members]:
-        known = [view for view, node in zip(known, nodes, strict=True) if view in member_views or not is_leaving(node)]
+        taken = {view.name for view in member_views if view and view.has_talos}
+        pairs = zip(known, nodes, strict=True)
+        known = [view for view, node in pairs if view in member_views or not (is_leaving(node) or node.name in taken)]
     unknown = [UnknownMember.of(state.info) for state in EtcdCluster.of(known).unknown_members]
     unknown_views = await asyncio.gather(*(_unknown_view(client_pool, member, known) for member in unknown))
     return known + [replace(view, in_file=False) for view in unknown_views]

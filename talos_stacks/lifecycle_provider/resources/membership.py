@@ -1,5 +1,6 @@
 """The Membership resource, whose deletion removes a node from the cluster."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -26,14 +27,18 @@ class MembershipResource(Resource):
     So this object remembers the names and control planes from the other nodes' inputs in the current update.
     """
 
-    failures = staticmethod(spec.failures)
-
     def __init__(self) -> None:
         """Pulumi diffs or creates the remaining nodes before it deletes any, which fills these in."""
         self._node_at: dict[str, str] = {}
         self._control_planes: list[dict[str, Any]] = []
         self._retiring: tuple[str, ...] = ()
         self._retirements = RetirementQueue()
+
+    def failures(self, inputs: Values) -> Iterable[tuple[str, str]]:
+        """Also remember the control planes. Pulumi omits the diff of a Membership whose machine it has replaced."""
+        if isinstance(control_planes := inputs.get("controlPlanes"), list):
+            self._control_planes = control_planes
+        return spec.failures(inputs)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
