@@ -68,6 +68,7 @@ nav:
       - how-to/ci.md
       - how-to/update.md
       - how-to/library.md
+      - how-to/own-machines.md
   - Emergencies:
       - how-to/troubleshooting.md
       - how-to/failed-update.md

@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import Any, TypedDict
 
 import pulumi
 
@@ -13,6 +13,7 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.begun_update import FINISHED
 from talos_stacks.topology import Topology
 
+from .bring_up import BringUp
 from .changes.pinned_images import effective_installer
 from .images import BootImagesArgs
 from .inputs.cluster_args import ClusterArgs
@@ -37,9 +38,6 @@ from .update.cluster_update import ClusterUpdate
 from .update.planning import Planning
 from .update.pulumi_flags import reject_replaced_components
 from .update.shared import images_args, secrets_args
-
-if TYPE_CHECKING:
-    from .bring_up import BringUp
 
 
 class NodeInfo(TypedDict):
@@ -106,7 +104,7 @@ class ClusterBase(GuardedComponent, ABC):
         self._set_outputs(self.compose(args))
 
     @abstractmethod
-    def compose(self, args: ClusterArgs) -> "BringUp":
+    def compose(self, args: ClusterArgs) -> BringUp:
         """Register the parts, each with this cluster as its parent, and return the last one."""
 
     @cached_property
@@ -151,8 +149,8 @@ class ClusterBase(GuardedComponent, ABC):
         self._providers = {**self._providers, provider.package: provider}  # for the parts to inherit
         self._update = ClusterUpdate(self, change, readers, provider, network, args.secrets)
 
-    def _set_outputs(self, bring_up: "BringUp") -> None:
-        if bring_up is None:  # Pulumi would delete what the program has left out.
+    def _set_outputs(self, bring_up: BringUp) -> None:
+        if not isinstance(bring_up, BringUp):  # Pulumi would delete what the program has left out.
             raise pulumi.RunError(f"{type(self).__name__}.compose must create a BringUp, and return it")
         self._credentials, self.talosconfig = bring_up._credentials, bring_up.talosconfig
         self.public_kubeconfig = bring_up.public_kubeconfig

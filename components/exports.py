@@ -20,7 +20,7 @@ from .machine_secrets import MachineSecrets as MachineSecrets
 from .machine_secrets import MachineSecretsArgs as MachineSecretsArgs
 from .machines import Platform as Platform
 from .machines import PlatformArgs as PlatformArgs
-from .runtime.held_machines import machine_options as machine_options
+from .runtime.machine_options import machine_options as machine_options
 from .stack import StackConfig as StackConfig
 from .stack import load_stack as load_stack
 

@@ -27,8 +27,8 @@ class NodeTrust:
     def __init__(self, topology: Topology, state: DeployedState) -> None:
         self._topology = topology
         self._state = state
-        self.replaced = set(state.replaced_nodes - state.rejoining_nodes)
-        """The nodes whose Membership is replaced: the old machine has left the cluster. It grows during an update."""
+        self.replaced = {*(state.replaced_nodes - state.rejoining_nodes), *state.new_machines}
+        """The nodes that have a new machine, or whose old one has left the cluster. It grows during an update."""
         # By address, because a renamed node keeps its machine. So does a node that moves.
         self._configured = {applied.address for applied in state.nodes.values() if applied.resource.exists}
         members = (node for node in topology.nodes if state.is_bootstrapped and node.name in state.nodes)

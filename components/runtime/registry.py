@@ -9,6 +9,7 @@ from pulumi.runtime import settings
 
 from talos_stacks.topology.unknown_values import UnknownValues
 
+from .held_machines import HeldMachines
 from .instructions import Instructions
 
 if TYPE_CHECKING:
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
     from talos_stacks.topology.stackfile.origins import ValueOrigins
 
     from ..nodes.base import FoundationNetwork
-    from .held_machines import HeldMachines
 
 
 @dataclass
@@ -27,7 +27,7 @@ class ProgramRegistry:
     cluster_name: str | None = None
     foundation: "tuple[FoundationSettings, FoundationNetwork | None] | None" = None
     """The settings of the foundation, and its network."""
-    machines: "HeldMachines | None" = None
+    machines: HeldMachines | None = None
     """The resources with ``machine_options``."""
     unknown: UnknownValues = field(default_factory=UnknownValues)
     """The values of the cluster's topology that this preview does not know."""

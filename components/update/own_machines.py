@@ -5,8 +5,8 @@ Pulumi deletes the old machine last. A machine that is deleted first takes its M
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Set
-from contextlib import nullcontext
+from collections.abc import Iterable, Iterator, Mapping, Set
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
@@ -26,6 +26,7 @@ from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
 from talos_stacks.pulumi_state.inputs import DEFAULTS
 from talos_stacks.topology import Node, Topology
+from talos_stacks.utilities.trees import walk
 
 from ..inputs.given_topology import GivenTopology
 from ..inputs.plan import validation_error
@@ -80,12 +81,17 @@ def _find_problem(
     return None
 
 
-def with_departed(values: Mapping[str, Any], stored: Mapping[str, Any] | None, owned: Set[str]) -> Mapping[str, Any]:
+def with_departed(
+    values: Mapping[str, Any], stored: Mapping[str, Any] | None, state: DeployedState
+) -> Mapping[str, Any]:
     """Return a topology with a retiring entry for each node that the program has dropped together with its machine."""
-    if not (owned and stored):
+    if not (state.own_machines and stored):
         return values
-    dropped = owned - {entry.get("name") for entry in values["nodes"]}
+    dropped = state.own_machines - {entry.get("name") for entry in values["nodes"]}
     entries = [{**entry, "retire": True, "hold": False} for entry in stored["nodes"] if entry.get("name") in dropped]
+    for entry in entries:  # An unfinished replacement has stored the address of a machine that never joined.
+        if (address := state.locations[entry["name"]]) not in _listed(entry["address"]):
+            entry["address"] = address
     if not entries:
         return values
     # The program may have dropped what only those nodes used.
@@ -172,11 +178,11 @@ class MachineSteps:
             await self._addresses[node.name]  # It may be an output that repeats an input of the machine.
             self._reject(node, self._address_conflicts(node))
 
-    def _before_create(self, node: Node, _: pulumi.ResourceHookArgs) -> None:
+    def _before_create(self, node: Node, step: pulumi.ResourceHookArgs) -> None:
         if self._machine(node).is_deleted_first and node.name in self._deployed.own_machines:
             self._gone.add(node.name)
         else:
-            self._reject(node, (*self._obstacles(node), *self._address_conflicts(node)))
+            self._reject(node, (*self._obstacles(node), *self._address_conflicts(node, step.new_inputs)))
         self._replaced.add(node.name)
 
     async def _before_update(self, node: Node, update: pulumi.ResourceHookArgs) -> None:
@@ -184,8 +190,7 @@ class MachineSteps:
         changed = {key for key in {*old, *new} - {DEFAULTS} if old.get(key) != new.get(key)}
         if not self._is_running(node) or (changed and changed <= _LABELS):
             return
-        if node.hold or node.retire:
-            key = "hold" if node.hold else "retire"
+        if key := _frozen_by(node):
             self._reject(node, [f"has `{key}`, but its machine would be updated; undo that change, or remove the key"])
         elif pulumi.runtime.is_dry_run():
             log_note(f"{node.name} is drained for the update of its machine, which may restart it")
@@ -200,8 +205,8 @@ class MachineSteps:
         deployed, keep = self._deployed, "keep the machine, for example with ignore_changes"
         if node.name not in deployed.own_machines:
             yield "gets its `machine` and a new machine at once; add that key in an update of its own"
-        if node.hold:
-            yield f"is held, but its machine would be replaced; {keep}, or remove its `hold`"
+        if key := _frozen_by(node):
+            yield f"has `{key}`, but its machine would be replaced; {keep}, or remove the key"
         if is_partial_update(pulumi.get_stack()):
             yield "would get a new machine, which takes a whole update; omit --target and --exclude"
         is_endpoint = (
@@ -217,17 +222,29 @@ class MachineSteps:
         """An address that is known before the machine's step does not come from that machine."""
         address = self._addresses[node.name]
         given = address.result() if address.done() else None
-        return self._deployed.addresses.get(node.name) in (given if isinstance(given, list) else [given])
+        return self._deployed.addresses.get(node.name) in _listed(given)
 
-    def _address_conflicts(self, node: Node) -> Iterator[str]:
-        if self._is_running(node) and not self._machine(node).is_deleted_first and self._has_fixed_address(node):
+    def _address_conflicts(self, node: Node, inputs: Any = None) -> Iterator[str]:
+        if not self._is_running(node) or self._machine(node).is_deleted_first:
+            return
+        requested = (value.partition("/")[0] for _, value in walk(inputs) if isinstance(value, str))
+        if self._has_fixed_address(node) or self._deployed.addresses[node.name] in requested:
             yield (
                 "keeps its address, so its old and its new machine cannot run together; create the machine with"
                 " machine_options(ResourceOptions(delete_before_replace=True))"
             )
 
-    def _reject(self, node: Node, reasons: Any) -> None:
+    def _reject(self, node: Node, reasons: Iterable[str]) -> None:
         self._rejections.reject(f"{node.name} {reason} ({MANUAL})" for reason in reasons)
+
+
+def _listed(address: object) -> list[object]:
+    return address if isinstance(address, list) else [address]
+
+
+def _frozen_by(node: Node) -> str:
+    """Return the key with which a node's machine must stay as it is, if it has one."""
+    return "hold" if node.hold else "retire" if node.retire else ""
 
 
 def _has_lost_machine(membership: StateResource) -> bool:
@@ -236,7 +253,7 @@ def _has_lost_machine(membership: StateResource) -> bool:
     return bool(urn) and not membership.replace_with and urn not in membership.dependencies
 
 
-def _machine_turn(membership: Mapping[str, Any]) -> Any:
+def _machine_turn(membership: Mapping[str, Any]) -> AbstractContextManager[None]:
     from talos_stacks.lifecycle.node_removal.turn import machine_turn  # slow to import
 
     return machine_turn(membership)

@@ -58,7 +58,7 @@ class Planning:
         previous = await self._change_machines(previous, readers, last, state)
         settings = await given.resolve(last)
         secret_sources = await self._config.resolve()
-        values = with_departed(settings.values, stored, previous.deployed.own_machines)
+        values = with_departed(settings.values, stored, previous.deployed)
         if given.is_plain and values is settings.values:
             plan = self.draft
         else:
@@ -73,13 +73,15 @@ class Planning:
     async def _change_machines(
         self, previous: Previous, readers: StateReaders, last: Mapping[str, Any], state: StateIndex
     ) -> Previous:
-        given, topology, owned = self._given, self.topology, previous.deployed.own_machines
-        if self._held and previous.deployed.memberships:
+        given, topology, deployed = self._given, self.topology, previous.deployed
+        if self._held and deployed.memberships:
             draft = given.draft(last)
-            topology = load_settings(replace(draft, values=with_departed(draft.values, stored_topology(state), owned)))
+            topology = load_settings(
+                replace(draft, values=with_departed(draft.values, stored_topology(state), deployed))
+            )
             readers.addresses.use(topology)  # The gates reach the nodes as the last update did.
-        check_machines(given, self._held, topology, owned)
+        check_machines(given, self._held, topology, deployed.own_machines)
         if self._held is None:
             return previous
-        new = await MachineSteps(given, self._held, topology, previous.deployed, state).run()
-        return replace(previous, deployed=replace(previous.deployed, new_machines=new.replaced, lost_machines=new.gone))
+        new = await MachineSteps(given, self._held, topology, deployed, state).run()
+        return replace(previous, deployed=replace(deployed, new_machines=new.replaced, lost_machines=new.gone))

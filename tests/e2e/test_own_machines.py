@@ -1,9 +1,11 @@
 """Day two of a cluster whose program creates the machines with another provider, with plain `pulumi`."""
 
+from copy import deepcopy
 from itertools import pairwise
 
 import pytest
 
+from talos_stacks.simulator import control
 from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.own_machines import OwnMachines
@@ -149,7 +151,79 @@ def test_interrupted_replacement_is_resumed(lab):
     assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.2", "worker-1.2")
 
 
+def test_all_machines_are_replaced_one_at_a_time(lab):
+    old = lab.members()
+    lab.change("all", *old, image="third")
+    entries = lab.apply()
+    new = lab.members()
+    outages = []
+    for name, machine in old.items():
+        assert_replaced(entries, machine, new[name])
+        joined = "etcd-voting" if name.startswith("cp-") else "kubelet-joined"
+        outages.append((when(entries, machine, "node-cordoned"), when(entries, new[name], joined)))
+    assert_one_at_a_time(outages)
+    assert_converged(lab, *new.values())
+
+
+def test_machine_that_has_vanished_is_rebuilt(lab):
+    lost = lab.members()["cp-2"]
+    control.delete_machine(lost, at=lab.run.socket)
+    lab.up("--refresh")
+    assert lab.members()["cp-2"] != lost and len(lab.members()) == 4
+    assert lab.steps() == {}
+
+
 def test_destroy_deletes_every_machine(lab):
     lab.pulumi("destroy", "--yes", "--skip-preview", "--ignore-protect")
     assert (lab.machines(), lab.state()) == ({}, [])
     assert {entry["invariant"] for entry in lab.journal("violation")} <= {QUORUM, TWO_DOWN}  # all are reset at once
+
+
+@pytest.fixture(scope="module")
+def fixed(tmp_path_factory):
+    """A cluster whose machines have fixed addresses and disks, and boot an ISO."""
+    lab = OwnMachines(tmp_path_factory.mktemp("fixed"))
+    for number, name in enumerate(("cp-1", "cp-2", "cp-3", "worker-1"), 11):
+        lab.change(name, address=f"10.40.0.{number}", disk="first")
+    with lab.deployed():
+        yield lab
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"options": False, "image": "second"}, "opts=talos_stacks.machine_options()"),
+        ({"image": "second"}, "machine_options(ResourceOptions(delete_before_replace=True))"),
+        ({"disk": "second", "diskFirst": True}, "delete_before_replace=False"),
+        ({"size": "large", "node": {"hold": True}}, "has `hold`, but its machine would be updated"),
+        ({"linked": False}, "machine: is missing, so Pulumi could delete the machine of cp-2 without a drain"),
+    ],
+)
+def test_change_that_cannot_be_gated_touches_no_node(fixed, settings, message):
+    before, start = deepcopy(fixed.config), len(fixed.journal())
+    fixed.change("cp-2", **settings)
+    try:
+        assert message in fixed.pulumi("preview", "--non-interactive", fails=True)
+        if settings.get("options", True):  # Otherwise nothing holds the machine back.
+            assert message in fixed.up(fails=True)
+    finally:
+        fixed.config = before
+        fixed.write()
+    assert {entry["event"] for entry in fixed.journal()[start:]}.isdisjoint(
+        {"registered", "deleted", "power-off", "reset"}
+    )
+    assert fixed.steps() == {}
+
+
+def test_only_one_machine_per_update_is_deleted_first(fixed):
+    fixed.change("cp-1", "cp-2", image="second", deleteBeforeReplace=True)
+    assert "replace only one machine per update" in fixed.pulumi("preview", "--non-interactive", fails=True)
+    for _ in range(2):  # Without a preview, the first is removed. A repetition takes no further node.
+        assert "replace only one machine per update" in fixed.up(fails=True)
+        assert len(fixed.machines_with("etcd-left")) == 1
+
+    (old,) = fixed.machines_with("deleted")
+    fixed.change("cp-2" if old == "cp-1.1" else "cp-1", image="first")
+    fixed.apply()
+    assert_retired(fixed.journal(), old)
+    assert len(fixed.members()) == 4 and fixed.steps() == {}

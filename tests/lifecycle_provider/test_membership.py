@@ -11,6 +11,8 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.lifecycle.node_removal.turn import machine_turn
+from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.lifecycle_provider.resources.base import Call, Values
 from talos_stacks.lifecycle_provider.resources.departure import DepartureResource
 from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
@@ -129,3 +131,33 @@ async def test_nodes_retire_in_order_after_those_that_are_down(
 async def test_failed_retirement_stops_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
     removed, results = await retire(monkeypatch, failing="b2")
     assert removed == ["b1", "b2"] and str(results[0]) == "stopped: a1 was not removed because b2 failed"
+
+
+OWN = {"machine": "server-1", "machineUrn": "urn:server"}
+
+
+def test_machine_is_deleted_first_only_in_its_turn() -> None:
+    state = {**properties(OLD, OLD), **OWN}
+    before_deletion = {**state, "machine": UNKNOWN, "machineUrn": UNKNOWN}
+    with machine_turn(state):
+        assert MembershipResource().diff(state, before_deletion).replaces == ["machine"]
+    with machine_turn({**state, "machine": "server-2"}), pytest.raises(OperationError, match="delete_before_replace"):
+        MembershipResource().diff(state, before_deletion)
+
+
+@pytest.mark.parametrize(
+    ("stored", "machine", "diffs", "replaces"),
+    [(OWN, "server-1", [], []), ({}, "server-1", ["machine"], []), (OWN, "server-2", ["machine"], ["machine"])],
+)
+def test_only_another_machine_replaces_a_membership(stored, machine, diffs, replaces) -> None:
+    result = MembershipResource().diff(
+        {**properties(OLD, OLD), **stored}, {**properties(OLD, OLD), **OWN, "machine": machine}
+    )
+    assert (result.diffs, result.replaces) == (diffs, replaces)
+
+
+async def test_removal_knows_the_new_machines_without_a_diff(used: list[Any]) -> None:
+    resource, successor = MembershipResource(), {**OLD, "address": "192.0.2.3"}
+    assert not list(resource.failures(properties(successor, successor, {**OLD, "retire": True})))
+    await resource.delete(properties(OLD, OLD), call())
+    assert [(node.address, node.retire) for node in used] == [("192.0.2.3", False), ("192.0.2.1", True)]

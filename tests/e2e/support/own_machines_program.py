@@ -7,8 +7,9 @@ It reads these keys of the namespace ``own``:
 - ``cloud``: whether the machines boot a disk image of the first Talos version, and not an ISO.
 - ``topology``: further keys of the topology.
 - ``machines``: settings by node name, or under ``all``. Those in ``INPUTS`` go to the machine. ``disk`` is the image of
-  its Disk, ``deleteBeforeReplace`` is Pulumi's option, and ``node`` has further keys of the node. ``options: false``
-  leaves out ``machine_options``, and ``linked: false`` also the node's ``machine``, which needs a fixed ``address``.
+  its Disk, and ``node`` has further keys of the node. ``deleteBeforeReplace`` is Pulumi's option, and ``diskFirst`` is
+  that option of the Disk. ``options: false`` leaves out ``machine_options``, and ``linked: false`` also the
+  node's ``machine``, which needs a fixed ``address``.
 """
 
 import pulumi
@@ -22,8 +23,8 @@ EMPTY_SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b
 
 
 class Disk(pulumi.CustomResource):
-    def __init__(self, name, image):
-        super().__init__("lab:index:Disk", name, {"image": image})
+    def __init__(self, name, image, opts):
+        super().__init__("lab:index:Disk", name, {"image": image}, opts)
 
 
 class Machine(pulumi.CustomResource):
@@ -36,7 +37,8 @@ class Machine(pulumi.CustomResource):
 def create_machine(name, settings):
     inputs = {key: settings[key] for key in INPUTS if key in settings}
     if "disk" in settings:
-        inputs["disk"] = Disk(name, settings["disk"]).id
+        opts = pulumi.ResourceOptions(delete_before_replace=settings.get("diskFirst"))
+        inputs["disk"] = Disk(name, settings["disk"], opts).id
     opts = pulumi.ResourceOptions(delete_before_replace=settings.get("deleteBeforeReplace"))
     if settings["linked"] and settings["options"]:
         opts = talos_stacks.machine_options(opts)

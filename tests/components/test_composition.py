@@ -1,0 +1,119 @@
+"""The parts of a cluster in a program's own composition."""
+
+import ast
+import inspect
+import textwrap
+
+import pulumi
+import pytest
+from talos_stacks.components.state.previous import StateReader
+
+import talos_stacks as ts
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.pulumi_state import StateIndex, tokens
+from tests.checkout import ROOT
+from tests.components.changes.support import deployed_resources
+from tests.components.library_guide import snippet
+from tests.components.mocked import run_program
+from tests.components.transforms.support import STACKS, preview
+from tests.e2e.support.small import small_cluster
+
+TOPOLOGY = small_cluster("bare-metal")
+
+
+def shape(requests):
+    return {
+        key: (it.parent, it.provider, sorted(it.dependencies), list(it.hooks.before_update), list(it.replace_with))
+        for key, it in requests.items()
+    }
+
+
+def composed(compose, **arguments):
+    """Preview a cluster whose method `compose` is this function."""
+    kind = type("Mine", (ts.ClusterBase,), {"compose": compose})
+    return run_program(lambda: kind("main", ts.ClusterArgs(TOPOLOGY, **arguments)), preview=True).requests
+
+
+def platform_of(cluster, secrets=None, images=None):
+    child = pulumi.ResourceOptions(parent=cluster)
+    secrets = secrets or ts.MachineSecrets("secrets", cluster.secrets_args, child)
+    images = images or ts.BootImages("images", cluster.images_args, child)
+    return ts.Platform("machines", ts.PlatformArgs(secrets, images), child)
+
+
+def bring_up(cluster, platform, **options):
+    return ts.BringUp("up", ts.BringUpArgs(platform), pulumi.ResourceOptions(parent=cluster, **options))
+
+
+def test_manual_shows_the_method_of_cluster():
+    (own,) = ast.parse(textwrap.dedent(inspect.getsource(ts.Cluster.compose))).body
+    (shown,) = (it for it in ast.walk(ast.parse(snippet("class MyCluster"))) if isinstance(it, ast.FunctionDef))
+    assert list(map(ast.unparse, shown.body)) == list(map(ast.unparse, own.body[1:]))
+
+
+@pytest.mark.parametrize("platform", STACKS[:-1])
+def test_copy_registers_what_cluster_does(platform):
+    copy = preview(platform, lambda: exec(snippet("class MyCluster"), {}))
+    assert shape(copy) == shape(preview(platform, lambda: ts.Cluster("main", ts.ClusterArgs.from_config())))
+
+
+def test_nodes_wait_for_a_resource_between_the_parts():
+    def compose(cluster, _):
+        platform = platform_of(cluster)
+        record = pulumi.CustomResource("dns:index:Record", "api", {"address": platform.addresses["small-worker"]})
+        return bring_up(cluster, platform, depends_on=[record])
+
+    requests = composed(compose)
+    assert requests["Record", "api"].object["address"] == TOPOLOGY["nodes"][1]["address"]
+    assert any(urn.endswith("Record::api") for urn in requests["Membership", "small-controlplane"].dependencies)
+
+
+@pytest.mark.parametrize(
+    ("compose", "message"),
+    [
+        (lambda cluster, _: None, "Mine.compose must create a BringUp"),
+        (lambda cluster, _: platform_of(cluster), "Mine.compose must create a BringUp"),
+        (lambda cluster, _: ts.BringUp("up", ts.BringUpArgs(platform_of(cluster))), "BringUp needs the checks"),
+        (lambda cluster, _: bring_up(cluster, platform_of(cluster), protect=True), "does not take protect"),
+        (lambda cluster, _: [platform_of(cluster), platform_of(cluster)], "only one Platform"),
+        (
+            lambda cluster, _: platform_of(cluster, ts.MachineSecrets("other", cluster.secrets_args)),
+            "the cluster has not checked these secrets",
+        ),
+        (
+            lambda cluster, _: platform_of(cluster, images=ts.BootImages("none", ts.BootImagesArgs([]))),
+            "BootImages: lack the topology's image default",
+        ),
+    ],
+)
+def test_composition_that_would_lose_a_guard_is_rejected(compose, message):
+    with pytest.raises(pulumi.RunError, match=message):
+        composed(compose)
+
+
+def with_own_parts():
+    secrets = ts.MachineSecrets("mine", ts.MachineSecretsArgs.from_topology(TOPOLOGY))
+    images = ts.BootImages("mine", ts.BootImagesArgs.from_topology(TOPOLOGY))
+    ts.Cluster("main", ts.ClusterArgs(TOPOLOGY, secrets=secrets, images=images))
+
+
+def test_own_parts_take_the_place_of_the_clusters():
+    requests = run_program(with_own_parts, preview=True).requests
+    assert [name for kind, name in requests if kind in ("Secrets", "BootImages")] == ["mine", "mine"]
+    assert [urn.rpartition("$")[2] for urn in requests["Cluster", "main"].dependencies] == [f"{tokens.SECRETS}::mine"]
+
+
+def test_deployed_nodes_get_no_other_secrets(monkeypatch):
+    monkeypatch.setattr(StateReader, "resources", deployed_resources(make_plan(TOPOLOGY, patches=ROOT / "patches")))
+    with pytest.raises(pulumi.RunError, match="are not the secrets of the deployed nodes"):
+        run_program(with_own_parts, preview=True)
+
+
+def test_commands_see_only_the_secrets_that_the_cluster_was_given():
+    def entry(kind, name, **keys):
+        return {"urn": f"urn:pulumi:a::b::{kind}::{name}", "type": kind.rpartition("$")[2], **keys}
+
+    holders = [entry(tokens.MACHINE_SECRETS, name) for name in ("other", "given")]
+    secrets = [entry(f"{tokens.MACHINE_SECRETS}${tokens.SECRETS}", it["urn"][-5:], parent=it["urn"]) for it in holders]
+    cluster = entry(tokens.CLUSTER, "main", dependencies=[secrets[1]["urn"]])
+    assert [item.name for item in StateIndex([*holders, *secrets, cluster]).cluster] == ["given", "given", "main"]
