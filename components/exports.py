@@ -13,7 +13,7 @@ from .cluster_base import NodeInfo as NodeInfo
 from .images import BootImages as BootImages
 from .images import BootImagesArgs as BootImagesArgs
 from .inputs.cluster_args import ClusterArgs as ClusterArgs
-from .inputs.cluster_args import TopologyInput as TopologyInput
+from .inputs.topology_input import TopologyInput as TopologyInput
 from .machine_config import MachineConfig as MachineConfig
 from .machine_config import MachineConfigArgs as MachineConfigArgs
 from .machine_secrets import MachineSecrets as MachineSecrets

@@ -12,8 +12,8 @@ from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
-from .inputs.cluster_args import TopologyInput, to_mapping
 from .inputs.plan import default_config, render_patches
+from .inputs.topology_input import TopologyInput, to_mapping
 from .outputs.running_version import warn_of_other_version
 from .runtime.registry import current_program
 from .state.previous import StateReader

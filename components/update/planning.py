@@ -10,10 +10,11 @@ import pulumi
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.pulumi_state.program_topology import stored_topology
 
-from ..inputs.cluster_args import ClusterArgs, load_settings, read_given
+from ..inputs.cluster_args import ClusterArgs
 from ..inputs.plan import Plan, prepare, read_secrets_source
 from ..inputs.project_folder import use_project_folder
 from ..inputs.substitutes import deployed_settings
+from ..inputs.topology_input import load_settings, read_given
 from ..runtime.registry import current_program
 from ..runtime.sdk_patches import require_pulumi_version, resolve_depends_on
 from .checks import Previous, StateReaders, read_previous
