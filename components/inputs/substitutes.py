@@ -1,7 +1,7 @@
 """Choose a substitute for each unknown value, so that a topology can be validated and its resources registered."""
 
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from functools import cache
 from ipaddress import IPv4Network, IPv6Network, ip_interface, ip_network
 from itertools import chain, count
 from typing import Any
@@ -185,11 +185,16 @@ def _as_list(value: Any) -> list[Any]:
 
 def _networks(value: object) -> list[Network]:
     """Parse one or more networks or addresses. Validation reports those that are invalid."""
-    networks = []
-    for item in _as_list(value):
-        with suppress(ValueError):
-            networks += [ip_interface(item).network] if isinstance(item, str) else []
-    return networks
+    parsed = (_parse(item) for item in _as_list(value) if isinstance(item, str))
+    return [network for network in parsed if network is not None]
+
+
+@cache  # Each node asks for the same networks.
+def _parse(text: str) -> Network | None:
+    try:
+        return ip_interface(text).network
+    except ValueError:
+        return None
 
 
 def _is_within(inner: Network, networks: list[Network]) -> bool:

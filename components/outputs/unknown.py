@@ -33,7 +33,7 @@ def hide_substitutes(topology: Topology, value: Any) -> Any:
 
 def _hide(unknown: UnknownValues, value: Any) -> Any:
     if isinstance(value, str):
-        return pulumi.Output.from_input(pulumi.UNKNOWN) if unknown.is_in(value) else value
+        return pulumi.UNKNOWN if unknown.is_in(value) else value
     if isinstance(value, dict):
         return {key: _hide(unknown, item) for key, item in value.items()}
     if isinstance(value, list | tuple):

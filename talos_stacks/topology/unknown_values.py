@@ -56,7 +56,9 @@ class UnknownValues:
             return False
         text = str(value)
         if text not in self._results:  # Nodes share most of their patches and inputs.
-            self._results[text] = any(_pattern(it).search(text) for it in self.texts if it in text)
+            self._results[text] = text in self.texts or any(
+                _pattern(it).search(text) for it in self.texts if it in text
+            )
         return self._results[text]
 
     def affects(self, finding: Finding | str) -> bool:

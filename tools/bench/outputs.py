@@ -2,6 +2,7 @@
 
 import statistics
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import yaml
@@ -32,7 +33,7 @@ talos_stacks.Cluster(topology["name"], talos_stacks.ClusterArgs(topology))
 
 @dataclass(frozen=True)
 class OutputsResult:
-    """The median CPU time of a preview with Outputs and with plain values, for each case."""
+    """The mean CPU time of a preview with Outputs and with plain values, for each case."""
 
     nodes: int
     seconds: Mapping[str, tuple[float, float]]
@@ -62,11 +63,13 @@ def measure_outputs(nodes: int, rounds: int) -> OutputsResult:
 
 
 def _compare(lab: BenchLab, rounds: int) -> tuple[float, float]:
-    """The two forms take turns, so that both meet the same load."""
+    """Run both forms at once. On shared cores, the CPU time of one run differs from the next by more than they do."""
     variables = [f"{name}={value}" for name, value in WITHOUT_CHECKPOINTS.items()]
     preview = (*variables, "pulumi", "preview", "--non-interactive", "--stack", STACK)
-    outputs, plain = [], []
-    for _ in range(rounds):
-        outputs.append(lab.cpu_seconds("env", "ADDRESSES=outputs", *preview))
-        plain.append(lab.cpu_seconds("env", "ADDRESSES=plain", *preview))
-    return statistics.median(outputs), statistics.median(plain)
+
+    def measure(form: str) -> float:
+        return statistics.mean(lab.cpu_seconds("env", f"ADDRESSES={form}", *preview) for _ in range(rounds))
+
+    with ThreadPoolExecutor() as pool:
+        outputs, plain = pool.map(measure, ("outputs", "plain"))
+    return outputs, plain
