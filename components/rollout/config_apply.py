@@ -89,7 +89,7 @@ class ConfigHooks(NodeHooks):
         """Reboot into the config if needed, move the VIP away, and try a network change."""
         node = operation.node
         await self._reboot_if_needed(operation, has_cluster=True)
-        if node.is_controlplane and self._topology.rollout.apply_mode != "staged":
+        if node.is_controlplane and not operation.is_joining and self._topology.rollout.apply_mode != "staged":
             await self._hand_off_vip(node, operation.config)
         await self._gates.network.try_change(node, operation.config)
 

@@ -254,7 +254,14 @@ class Rollout:
         return await self._gates.scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
 
     async def check_new_machine(self, node: Node) -> None:
-        """Raise ``pulumi.RunError`` unless a new machine answers and fits its config. The old one still runs."""
+        """Raise ``pulumi.RunError`` unless a new machine is blank and fits its config. The old one still runs."""
+        with as_run_error(NotReady):
+            is_blank = await self.probe.wait_for_response(node)
+        if not is_blank:
+            raise pulumi.RunError(
+                f"{node.name} was left as it is, because its new machine at {node.address} already has a machine"
+                " config; give the node a machine that waits in maintenance mode"
+            )
         await self._gates.hardware.check(node, is_new=True)
 
     async def wait_for_successors(self) -> None:

@@ -5,7 +5,7 @@ Pulumi deletes the old machine last. A machine that is deleted first takes its M
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Set
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import cached_property, partial
@@ -23,7 +23,7 @@ from talos_stacks.lifecycle.node_removal.spec import MACHINE, MACHINE_URN
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START
 from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.pulumi_cli.invocation import is_partial_update
-from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens
+from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens, urn_name, urn_type
 from talos_stacks.pulumi_state.inputs import DEFAULTS
 from talos_stacks.topology import Node, Topology
 from talos_stacks.utilities.trees import walk
@@ -32,7 +32,7 @@ from ..inputs.given_topology import GivenTopology
 from ..inputs.plan import validation_error
 from ..nodes.rejections import Rejections
 from ..rollout.context import as_run_error
-from ..runtime.held_machines import MANUAL, HeldMachine, HeldMachines
+from ..runtime.held_machines import MANUAL, Handler, HeldMachine, HeldMachines
 from ..runtime.plan_notes import log_note
 from ..runtime.sdk_patches import wait_for_dependencies
 
@@ -52,18 +52,32 @@ class NewMachines:
     """Those whose old machine no longer exists."""
 
 
-def check_machines(given: GivenTopology, held: HeldMachines | None, topology: Topology, owned: Set[str]) -> None:
+def check_machines(given: GivenTopology, held: HeldMachines | None, topology: Topology, state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` unless the cluster can gate every change of its nodes' machines."""
-    errors = []
+    owners, errors = _owners(state), []
+    owned = set(owners.values())
     for node in (*topology.nodes, *topology.retiring):
         resource, path = given.machines.get(node.name), (*topology.place_of(node), "machine")
         if resource is None and node.name in owned and not node.retire:
             message = f"is missing, so Pulumi could delete the machine of {node.name} without a drain"
             errors.append(Finding.at(path, NOTHING, message, "restore it, or remove the node's whole entry"))
+        elif resource and (owner := owners.get(_key(resource), node.name)) != node.name:
+            hint = f"give it back to {owner}, and give {node.name} a machine of its own ({MANUAL})"
+            errors.append(Finding.at(path, resource.pulumi_resource_name, f"is the machine that runs {owner}", hint))
         elif resource and (problem := _find_problem(resource, given, held, topology)):
             errors.append(Finding.at(path, resource.pulumi_resource_name, problem[0], f"{problem[1]} ({MANUAL})"))
     if errors:
         raise validation_error(errors)
+
+
+def _key(resource: pulumi.Resource) -> tuple[str, str]:
+    return resource.pulumi_resource_type, resource.pulumi_resource_name
+
+
+def _owners(state: StateIndex) -> dict[tuple[str, str], str]:
+    """Return the node that runs on each machine in the state, by the machine's type and name."""
+    urns = {item.input(MACHINE_URN): name for name, item in state.recorded(tokens.MEMBERSHIP).items()}
+    return {(urn_type(urn), urn_name(urn)): name for urn, name in urns.items() if urn}
 
 
 def _find_problem(
@@ -100,19 +114,19 @@ def with_departed(
 
 
 class MachineSteps:
-    """Releases the held machines. ``topology`` may have stand-ins, so the gates use the addresses in the state."""
+    """Releases the held machines. ``topology`` may have substitutes, so the gates use the addresses in the state."""
 
     def __init__(
         self, given: GivenTopology, held: HeldMachines, topology: Topology, deployed: DeployedState, state: StateIndex
     ) -> None:
         self._given, self._held, self._topology, self._deployed = given, held, topology, deployed
-        self._memberships = state.recorded(tokens.MEMBERSHIP)
+        self._memberships, self._owners = state.recorded(tokens.MEMBERSHIP), _owners(state)
         nodes = (*topology.nodes, *topology.retiring)
         self._members = [node for node in nodes if node.name in given.machines and node.name in self._memberships]
         self._gone = {node.name for node in self._members if _has_lost_machine(self._memberships[node.name])}
         self._gone |= deployed.replaced_nodes
         self._replaced: set[str] = set()
-        self._is_serial = any(self._machine(node).is_deleted_first for node in self._members)
+        self._is_serial = any(map(self._is_deleted_first, self._members))
         self._turn = asyncio.Lock()
         self._rejections = Rejections("these machines cannot be changed, so their nodes were left as they are:")
         self._addresses = {
@@ -123,9 +137,14 @@ class MachineSteps:
     async def run(self) -> NewMachines:
         """Return once Pulumi has taken the step of each member's machine. Raises ``pulumi.RunError``."""
         of_members = {self._given.machines[node.name] for node in self._members}
+        abandoned = []
         for resource, machine in self._held.machines.items():
-            if resource not in of_members:
-                machine.release()
+            if resource in of_members:
+                continue
+            if (owner := self._owners.get(_key(resource))) in self._deployed.joined - self._gone:
+                self._held.handlers[_key(resource)] = self._freeze(str(owner))
+                abandoned.append(resource)
+            machine.release()
         running = [node for node in self._members if self._is_running(node)]
         has_gates = bool(running) and not pulumi.runtime.is_dry_run()
         with as_run_error(NotReady, OperationError):
@@ -136,6 +155,8 @@ class MachineSteps:
             await asyncio.gather(*first, *(self._take_step(it) for it in self._members if it.name not in unhealthy))
             if has_gates:
                 await self._updates.confirm()
+        for resource in abandoned:
+            await resource.urn.future()
         self._rejections.raise_any()
         return NewMachines(frozenset(self._replaced), frozenset(self._replaced & self._gone))
 
@@ -148,6 +169,21 @@ class MachineSteps:
     def _machine(self, node: Node) -> HeldMachine:
         return self._held.machines[self._given.machines[node.name]]
 
+    def _is_deleted_first(self, node: Node) -> bool:
+        """A resource with another name replaces nothing, whatever its options are."""
+        is_same = self._owners.get(_key(self._given.machines[node.name])) == node.name
+        return is_same and self._machine(node).is_deleted_first
+
+    def _freeze(self, name: str) -> dict[str, Handler]:
+        """Return the hooks of a machine that the program no longer gives to the node that still runs on it."""
+
+        def reject(step: pulumi.ResourceHookArgs) -> None:
+            if not _changes_only_labels(step):
+                problem = f"{name} still runs on the machine {step.name}, which would change without a drain"
+                self._rejections.reject([f"{problem}; change it in the next update ({MANUAL})"])
+
+        return {"before_create": reject, "before_update": reject}
+
     def _is_running(self, node: Node) -> bool:
         """Return whether the node's machine is part of a cluster that needs protection."""
         return self._deployed.is_bootstrapped and node.name in self._deployed.joined - self._gone
@@ -155,7 +191,7 @@ class MachineSteps:
     async def _take_step(self, node: Node) -> None:
         resource, machine = self._given.machines[node.name], self._machine(node)
         stored = reveal(self._memberships[node.name].outputs)
-        self._held.handlers[resource.pulumi_resource_type, resource.pulumi_resource_name] = {
+        self._held.handlers[_key(resource)] = {
             "before_create": partial(self._before_create, node),
             "before_update": partial(self._before_update, node),
             "after_update": lambda _: self._updates.finish(node) if self._is_running(node) else None,
@@ -166,7 +202,7 @@ class MachineSteps:
         async with self._turn if self._is_serial else nullcontext():
             # A node that has lost its machine rejoins only after all machines have taken their steps.
             is_alone = not self._is_running(node) or not (self._replaced | self._gone) - {node.name}
-            may_delete = machine.is_deleted_first and is_alone and not any(self._obstacles(node))
+            may_delete = self._is_deleted_first(node) and is_alone and not any(self._obstacles(node))
             with _machine_turn(stored) if may_delete else nullcontext():
                 machine.release()
                 current = await resource.id.future()
@@ -179,16 +215,14 @@ class MachineSteps:
             self._reject(node, self._address_conflicts(node))
 
     def _before_create(self, node: Node, step: pulumi.ResourceHookArgs) -> None:
-        if self._machine(node).is_deleted_first and node.name in self._deployed.own_machines:
+        if self._is_deleted_first(node):
             self._gone.add(node.name)
         else:
             self._reject(node, (*self._obstacles(node), *self._address_conflicts(node, step.new_inputs)))
         self._replaced.add(node.name)
 
     async def _before_update(self, node: Node, update: pulumi.ResourceHookArgs) -> None:
-        old, new = update.old_inputs or {}, update.new_inputs or {}
-        changed = {key for key in {*old, *new} - {DEFAULTS} if old.get(key) != new.get(key)}
-        if not self._is_running(node) or (changed and changed <= _LABELS):
+        if not self._is_running(node) or _changes_only_labels(update):
             return
         if key := _frozen_by(node):
             self._reject(node, [f"has `{key}`, but its machine would be updated; undo that change, or remove the key"])
@@ -225,17 +259,23 @@ class MachineSteps:
         return self._deployed.addresses.get(node.name) in _listed(given)
 
     def _address_conflicts(self, node: Node, inputs: Any = None) -> Iterator[str]:
-        if not self._is_running(node) or self._machine(node).is_deleted_first:
+        if not self._is_running(node) or self._is_deleted_first(node):
             return
         requested = (value.partition("/")[0] for _, value in walk(inputs) if isinstance(value, str))
         if self._has_fixed_address(node) or self._deployed.addresses[node.name] in requested:
             yield (
-                "keeps its address, so its old and its new machine cannot run together; create the machine with"
+                "keeps its address, so its old and its new machine cannot run together; keep the name, and use"
                 " machine_options(ResourceOptions(delete_before_replace=True))"
             )
 
     def _reject(self, node: Node, reasons: Iterable[str]) -> None:
         self._rejections.reject(f"{node.name} {reason} ({MANUAL})" for reason in reasons)
+
+
+def _changes_only_labels(step: pulumi.ResourceHookArgs) -> bool:
+    old, new = step.old_inputs or {}, step.new_inputs or {}
+    changed = {key for key in {*old, *new} - {DEFAULTS} if old.get(key) != new.get(key)}
+    return bool(old and changed) and changed <= _LABELS
 
 
 def _listed(address: object) -> list[object]:

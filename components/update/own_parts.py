@@ -8,7 +8,7 @@ from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.pulumi_state import StateIndex, tokens
 
 from ..images import BootImages
 from ..inputs.plan import Plan, validation_error
@@ -59,7 +59,8 @@ def require_same_secrets(
     """
     if own is None:
         # A cluster that was renamed has no state. The change rules compare imported secrets with the deployed ones.
-        if deployed.nodes and cluster.resources and not (cluster.has_secrets or source):
+        has_state = any(item.type == tokens.CLUSTER for item in StateIndex(cluster.resources))
+        if deployed.nodes and has_state and not (cluster.has_secrets or source):
             fix = "pass the MachineSecrets that it was created with as ClusterArgs(secrets=...)"
             raise validation_error([f"the cluster is deployed, but would get new machine secrets; {fix}"])
     elif cluster.has_secrets:

@@ -81,7 +81,7 @@ class Planning:
                 replace(draft, values=with_departed(draft.values, stored_topology(state), deployed))
             )
             readers.addresses.use(topology)  # The gates reach the nodes as the last update did.
-        check_machines(given, self._held, topology, deployed.own_machines)
+        check_machines(given, self._held, topology, state)
         if self._held is None:
             return previous
         new = await MachineSteps(given, self._held, topology, deployed, state).run()

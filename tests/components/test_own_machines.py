@@ -8,11 +8,14 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.rollout.replacement_order import ReplacementOrder
+from talos_stacks.components.state.previous import StateReader
 from talos_stacks.components.update import own_machines
 from talos_stacks.components.update.own_machines import MachineSteps, with_departed
 
 import talos_stacks as ts
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.pulumi_state import StateIndex, tokens
+from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 from tests.components.mocked import run_program
 from tests.e2e.support.small import small_cluster
@@ -73,25 +76,32 @@ def test_dropped_node_retires_at_the_address_that_runs_it():
     assert with_departed({"nodes": []}, stored, replace(state, own_machines=set())) == {"nodes": []}
 
 
-async def step_errors(name, hook, *, edit=lambda topology: topology, state=None, new=None, address="192.0.2.9"):
+async def step_errors(
+    name, hook, *, edit=lambda topology: topology, state=None, new=None, address="192.0.2.9", is_given=True
+):
     """Return the errors of a preview in which Pulumi runs one hook for a node's machine."""
     plan = lab_plan()
     resources = deployed_resources(plan)
-    deployed = replace(read_state(resources), own_machines={name})
+    for entry in resources:
+        if entry["urn"].endswith(f":Membership::{name}"):
+            urn = f"urn:pulumi:a::b::Server::{name}"
+            entry |= {"inputs": {"machine": "1", "machineUrn": urn}, "replaceWith": [urn]}
+    deployed = read_state(resources)
     deployed = state(deployed) if state else deployed
 
     async def take_step():
         await asyncio.sleep(0)
-        arguments = SimpleNamespace(old_inputs={"size": 1, "labels": {}}, new_inputs=new or {})
+        arguments = SimpleNamespace(name=name, old_inputs={"size": 1, "labels": {}}, new_inputs=new or {})
         if pending := held.handlers["Server", name][hook](arguments):
             await pending
 
     class Resource:
         pulumi_resource_type, pulumi_resource_name, id = "Server", name, SimpleNamespace(future=take_step)
+        urn = id
 
     resource = Resource()
     held = SimpleNamespace(machines={resource: SimpleNamespace(is_deleted_first=False, release=list)}, handlers={})
-    given = SimpleNamespace(machines={name: resource}, addresses={name: address})
+    given = SimpleNamespace(machines={name: resource} if is_given else {}, addresses={name: address})
     try:
         await MachineSteps(given, held, edit(plan.topology), deployed, StateIndex(resources)).run()
     except pulumi.RunError as error:
@@ -133,6 +143,21 @@ def only_control_plane(state):
 async def test_replacement_that_the_cluster_cannot_take_is_rejected(notes, name, case, message):
     assert await step_errors(name, "before_create") == ""
     assert message in await step_errors(name, "before_create", **case)
+
+
+@pytest.mark.parametrize("hook", ["before_create", "before_update"])
+async def test_machine_that_its_node_has_lost_stays_as_it_is(notes, hook):
+    assert "would change without a drain" in await step_errors("lab-worker-01", hook, new={"size": 2}, is_given=False)
+
+
+def test_nodes_cannot_swap_their_machines(monkeypatch):
+    resources = deployed_resources(make_plan(small_cluster("bare-metal"), patches=ROOT / "patches"))
+    memberships = [entry for entry in resources if entry["type"] == tokens.MEMBERSHIP]
+    for entry, other in zip(memberships, ("small-worker", "small-controlplane"), strict=True):
+        entry["inputs"] = {"machine": "1", "machineUrn": f"urn:pulumi:a::b::any:index:Server::{other}"}
+    monkeypatch.setattr(StateReader, "resources", resources)
+    with pytest.raises(pulumi.RunError, match="small-controlplane is the machine that runs small-worker"):
+        preview()
 
 
 async def test_partial_update_replaces_no_machine(notes, monkeypatch):
