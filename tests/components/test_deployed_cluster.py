@@ -38,12 +38,12 @@ def test_deleted_entry_of_a_node_stops_the_program_before_its_resources(topology
     registered = set()
 
     def record(args):
-        if type(args.resource) not in (DependencyResource, pulumi.ComponentResource):  # those are the guard's samples
+        if type(args.resource) not in (DependencyResource, pulumi.ComponentResource):  # samples, and the empty BringUp
             registered.add(args.type_)
 
     with pytest.raises(pulumi.RunError, match=f"{worker['name']} .*retire"):
         preview(topology, transformations=[record])
-    assert registered == {tokens.CLUSTER, tokens.BRING_UP}
+    assert registered == {tokens.CLUSTER}
 
 
 def test_provider_gets_the_removal_settings_of_the_update_that_retires_a_node(topology, state):
@@ -79,6 +79,8 @@ def test_running_cluster_gets_no_bootstrap_only_manifest(topology, state):
 def test_kubernetes_provider_that_has_the_old_endpoint_stops_the_preview(topology, state, monkeypatch):
     old = {"kubeconfig": KUBECONFIG.replace("127.0.10.5", "192.0.2.5")}
     state.append({"urn": f"urn:pulumi:lab::p::{tokens.CLUSTER}::main", "type": tokens.CLUSTER, "outputs": old})
+    secrets = f"urn:pulumi:lab::p::{tokens.CLUSTER}${tokens.SECRETS}::machine-secrets"
+    state.append({"urn": secrets, "type": tokens.SECRETS, "outputs": {"talosVersion": "v1.14"}})
     kind = "pulumi:providers:kubernetes"
     stack = {f"urn:pulumi:lab::p::{kind}::shop": {"type": kind, "outputs": old}}
     stack["urn:pulumi:lab::p::kubernetes:core/v1:Namespace::shop"] = {"type": "kubernetes:core/v1:Namespace"}
