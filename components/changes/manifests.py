@@ -76,6 +76,8 @@ async def _report(args: pulumi.ResourceHookArgs, held: Sequence[str] = ()) -> No
         if new.get("living"):
             pulumi.log.warn(_FIRST_SYNC)
         return
+    if new.get("manifests") is None:  # A preview does not know the config of a control plane.
+        return
     # An object never enters the inventory if it is removed from the manifests before Talos starts keeping one.
     versions = [parse_tag(inputs.get("talos") or "") for inputs in (old, new)]
     has_inventory = all(version and has_manifest_inventory(version) for version in versions)

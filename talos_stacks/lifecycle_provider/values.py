@@ -13,7 +13,7 @@ _SECRET_OUTPUTS = ("drift",)
 """The drift names objects and keys, which may come from a secret. The resource option for secret outputs would not
 reach a refresh of an earlier state, and Pulumi would reject the plans that were saved without it."""
 
-_MAY_BE_UNKNOWN = ("address", "images", "machineUrn")
+_MAY_BE_UNKNOWN = ("address", "images", "machineUrn", "manifests")
 """The SDK passes on Pulumi's marker for an unknown value as a string. Any other property keeps that string, so that it
 counts as changed, and a preview does not hide a step."""
 

@@ -20,7 +20,7 @@ def from_resource(name, value):
     return pulumi.Stash(name, input=name).id.apply(lambda _: value)
 
 
-topology["endpoint"] = from_resource("endpoint", "https://10.20.0.5:6443")
+topology["endpoint"] = from_resource(pulumi.Config("own").get("endpoint") or "endpoint", "https://10.20.0.5:6443")
 topology["apiServer"] = {"certSANs": [from_resource("name", "api.example.net")]}
 platform, worker, own = topology["platform"], topology["nodes"][-1], pulumi.Config("own")
 platform["externalNetwork"] = from_resource("network", platform["externalNetwork"])
@@ -55,6 +55,12 @@ def test_outputs_wait_in_a_preview_and_are_checked_in_the_update(tmp_path):
         config = lab.configurations()[nodes[0]["name"]]
         assert "api.example.net" in config and "produced-password" in config
         assert lab.steps() == {}
+
+        lab.config["own:endpoint"] = "balancer"
+        lab.save()
+        preview = lab.pulumi("preview", "--non-interactive")
+        assert "not known yet: endpoint. " in preview and "removed" not in preview and "replace" not in preview, preview
+        del lab.config["own:endpoint"]
 
         # A new resource produces the worker's address, and gives it the VIP.
         lab.config |= {"own:source": "successor", "own:address": "10.20.0.5"}

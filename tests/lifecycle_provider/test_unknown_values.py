@@ -8,10 +8,17 @@ from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.lifecycle_provider.values import plain
 
 
-def test_unknown_address_images_and_machine_are_recognized_and_other_values_count_as_changed():
+def test_unknown_values_are_recognized_only_where_that_hides_no_step():
     sent = Struct()
-    sent.update({"machineUrn": rpc.UNKNOWN, "nodes": [dict.fromkeys(("address", "images", "other"), rpc.UNKNOWN)]})
+    sent.update(
+        {
+            "machineUrn": rpc.UNKNOWN,
+            "manifests": rpc.UNKNOWN,
+            "nodes": [dict.fromkeys(("address", "images", "other"), rpc.UNKNOWN)],
+        }
+    )
     assert plain(PropertyValue.unmarshal_map(sent)) == {
         "machineUrn": UNKNOWN,
+        "manifests": UNKNOWN,
         "nodes": [{"address": UNKNOWN, "images": UNKNOWN, "other": rpc.UNKNOWN}],
     }
