@@ -209,6 +209,8 @@ class MachineSteps:
         if not (current or pulumi.runtime.is_dry_run()):
             raise pulumi.RunError(f"{node.name}: its machine has failed, so no further node was changed")
         if stored.get(MACHINE) not in (None, current):
+            # An earlier update may have created it. Pulumi deletes the old machine after any program that succeeds.
+            self._reject(node, self._obstacles(node))
             self._replaced.add(node.name)
         if pulumi.runtime.is_dry_run() and node.name in self._replaced:
             await self._addresses[node.name]  # It may be an output that repeats an input of the machine.

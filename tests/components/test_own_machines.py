@@ -85,15 +85,16 @@ async def step_errors(
     for entry in resources:
         if entry["urn"].endswith(f":Membership::{name}"):
             urn = f"urn:pulumi:a::b::Server::{name}"
-            entry |= {"inputs": {"machine": "1", "machineUrn": urn}, "replaceWith": [urn]}
+            entry |= {"inputs": {"machine": "1", "machineUrn": urn}, "outputs": {"machine": "1"}, "replaceWith": [urn]}
     deployed = read_state(resources)
     deployed = state(deployed) if state else deployed
 
     async def take_step():
         await asyncio.sleep(0)
         arguments = SimpleNamespace(name=name, old_inputs={"size": 1, "labels": {}}, new_inputs=new or {})
-        if pending := held.handlers["Server", name][hook](arguments):
+        if hook and (pending := held.handlers["Server", name][hook](arguments)):
             await pending
+        return "1" if hook == "before_update" else "2"
 
     class Resource:
         pulumi_resource_type, pulumi_resource_name, id = "Server", name, SimpleNamespace(future=take_step)
@@ -160,9 +161,10 @@ def test_nodes_cannot_swap_their_machines(monkeypatch):
         preview()
 
 
-async def test_partial_update_replaces_no_machine(notes, monkeypatch):
+@pytest.mark.parametrize("hook", ["before_create", None])  # without a hook, an earlier update has created it
+async def test_partial_update_replaces_no_machine(notes, monkeypatch, hook):
     monkeypatch.setattr(own_machines, "is_partial_update", lambda _: True)
-    assert "omit --target" in await step_errors("lab-worker-01", "before_create")
+    assert "omit --target" in await step_errors("lab-worker-01", hook)
 
 
 @pytest.mark.parametrize(
