@@ -112,7 +112,7 @@ def test_machines_are_drained_and_resized_one_at_a_time(lab):
     assert machines_with(entries, "pods-killed") == []
     outages = [(when(entries, name, "node-cordoned"), when(entries, name, "node-uncordoned")) for name in machines]
     for name, (start, end) in zip(machines, outages, strict=True):
-        assert start < when(entries, name, "power-off") < when(entries, name, "kubelet-joined") < end, name
+        assert start < when(entries, name, "power-off") < when(entries, name, "running") < end, name
     assert_one_at_a_time(outages)
     assert_converged(lab, *machines)
 
@@ -120,13 +120,14 @@ def test_machines_are_drained_and_resized_one_at_a_time(lab):
 def test_first_control_plane_machine_is_replaced(lab):
     lab.change("cp-1", image="second")
     assert_replaced(lab.apply(), "cp-1.1", "cp-1.2")
+    lab.apply()  # Its image has the old Talos.
     assert lab.machines()["cp-1.2"]["talos"] == NEXT_TALOS_PATCH
     assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.1", "worker-1.1", "worker-2.1")
 
 
 def test_two_workers_are_replaced_one_at_a_time(lab):
-    lab.change("worker-1", image="second")
-    lab.change("worker-2", disk="first")  # the ID of the new Disk is unknown in the preview
+    lab.change("worker-1", boots=NEXT_TALOS_PATCH)
+    lab.change("worker-2", boots=NEXT_TALOS_PATCH, disk="first")  # the ID of the new Disk is unknown in the preview
     entries = lab.apply()
     outages = []
     for old, new in (("worker-1.1", "worker-1.2"), ("worker-2.1", "worker-2.2")):
@@ -144,7 +145,7 @@ def test_node_is_retired_before_its_machine_is_deleted(lab):
 
 def test_interrupted_replacement_is_resumed(lab):
     start = len(lab.journal())
-    lab.change("cp-3", image="second")
+    lab.change("cp-3", boots=NEXT_TALOS_PATCH)
     kill_and_recover(lab, "etcd-left")
     lab.apply()
     assert_replaced(lab.journal()[start:], "cp-3.1", "cp-3.2")
@@ -153,7 +154,7 @@ def test_interrupted_replacement_is_resumed(lab):
 
 def test_all_machines_are_replaced_one_at_a_time(lab):
     old = lab.members()
-    lab.change("all", *old, image="third")
+    lab.change("all", *old, image="third", boots=NEXT_TALOS_PATCH)
     entries = lab.apply()
     new = lab.members()
     outages = []

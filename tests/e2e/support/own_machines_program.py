@@ -4,7 +4,7 @@ It reads these keys of the namespace ``own``:
 
 - ``controlPlanes`` and ``workers``: the numbers of the nodes ``cp-1``, ... and ``worker-1``, ...
 - ``versions`` and ``talos``: the topology's versions, and another Talos version.
-- ``cloud``: whether the machines boot a disk image of the first Talos version, and not an ISO.
+- ``cloud``: whether the machines boot a disk image, and not an ISO. It has the first Talos version, or their ``boots``.
 - ``topology``: further keys of the topology.
 - ``machines``: settings by node name, or under ``all``. Those in ``INPUTS`` go to the machine. ``disk`` is the image of
   its Disk, and ``node`` has further keys of the node. ``deleteBeforeReplace`` is Pulumi's option, and ``diskFirst`` is
@@ -48,7 +48,6 @@ def create_machine(name, settings):
 config = pulumi.Config("own")
 versions = config.require_object("versions")
 is_cloud = config.get_bool("cloud")
-disk_image = f"https://factory.talos.dev/image/{EMPTY_SCHEMATIC}/{versions['talos']}/nocloud-amd64.raw.xz"
 overrides = config.get_object("machines") or {}
 defaults = {"image": "first", "size": "small", "linked": True, "options": True, **overrides.get("all", {})}
 roles = {f"cp-{number + 1}": "controlplane" for number in range(config.require_int("controlPlanes"))}
@@ -59,7 +58,8 @@ unlinked = []
 for name, role in roles.items():
     settings = defaults | overrides.get(name, {})
     if is_cloud:
-        settings["image"] = f"{disk_image}#{settings['image']}"
+        folder = f"https://factory.talos.dev/image/{EMPTY_SCHEMATIC}/{settings.get('boots', versions['talos'])}"
+        settings["image"] = f"{folder}/nocloud-amd64.raw.xz#{settings['image']}"
     machine = create_machine(name, settings)
     node = {"name": name, "role": role, **({} if is_cloud else INSTALL_DISK)}
     if settings["linked"]:
