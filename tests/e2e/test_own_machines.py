@@ -147,6 +147,7 @@ def test_interrupted_replacement_is_resumed(lab):
     start = len(lab.journal())
     lab.change("cp-3", boots=NEXT_TALOS_PATCH)
     kill_and_recover(lab, "etcd-left")
+    assert "omit --target" in lab.up("--target", "**:Machine::cp-3", fails=True)
     lab.apply()
     assert_replaced(lab.journal()[start:], "cp-3.1", "cp-3.2")
     assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.2", "worker-1.2")

@@ -13,7 +13,7 @@ MOVE = {"address": "192.0.2.2", "movedFrom": "192.0.2.1"}
 
 @pytest.mark.parametrize(("labels", "is_valid"), [([], True), (["STATE"], True), (UNKNOWN, True), (["META"], False)])
 def test_reset_must_wipe_the_machine_config(labels, is_valid):
-    failures = MembershipResource.failures(STATE | {"systemLabelsToWipe": labels})
+    failures = MembershipResource().failures(STATE | {"systemLabelsToWipe": labels})
     assert [name for name, _ in failures] == ([] if is_valid else ["systemLabelsToWipe"])
 
 
