@@ -304,7 +304,9 @@ def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:
     """Return the exception that ends an update with a list of errors, before anything has changed."""
     faults = tuple(faults)
     lines = tuple(dict.fromkeys(str(_with_line(fault)) for fault in faults))
-    summary = f"{plural(len(lines), 'error')}; nothing was changed"
+    machines = current_program().machines
+    outcome = "only the program's machines were changed" if machines and machines.has_changed else "nothing was changed"
+    summary = f"{plural(len(lines), 'error')}; {outcome}"
     note = (
         [_CONTRACT_NOTE]
         if any(isinstance(fault, Finding) and fault.check in _FORMAT_CHECKS for fault in faults)

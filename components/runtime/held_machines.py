@@ -40,6 +40,8 @@ class HeldMachines:
         self.machines: dict[pulumi.Resource, HeldMachine] = {}
         self.handlers: dict[tuple[str, str], dict[str, Handler]] = {}
         """What each kind of hook does, by the type and the name of a resource."""
+        self.has_changed = False
+        """Whether this update has begun to create or update one of them."""
         in_preview = pulumi.ResourceHookOptions(on_dry_run=True)
         self.hooks = pulumi.ResourceHookBinding(
             before_create=[pulumi.ResourceHook("check new machine", self._handler("before_create"), in_preview)],
@@ -56,6 +58,7 @@ class HeldMachines:
             handler = self.handlers.get((args.type, args.name), {}).get(kind)
             if handler and inspect.isawaitable(result := handler(args)):
                 await result
+            self.has_changed = not pulumi.runtime.is_dry_run()
             return False  # After an error, do not retry.
 
         return handle

@@ -7,7 +7,9 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from talos_stacks.components.inputs import plan as planning
 from talos_stacks.components.rollout.replacement_order import ReplacementOrder
+from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.state.previous import StateReader
 from talos_stacks.components.update import own_machines
 from talos_stacks.components.update.own_machines import MachineSteps, with_departed
@@ -66,6 +68,13 @@ def test_held_machine_does_not_hang_a_program_that_ends_early():
         run_program(lambda: server("alone"), preview=True)
     with pytest.raises(pulumi.RunError, match="nonsense"):
         preview(nonsense=1)
+
+
+def test_error_after_a_machines_step_does_not_claim_that_nothing_has_changed(monkeypatch):
+    monkeypatch.setattr(
+        planning, "current_program", lambda: ProgramRegistry(machines=SimpleNamespace(has_changed=True))
+    )
+    assert "only the program's machines were changed" in str(planning.validation_error(["wrong"]))
 
 
 def test_dropped_node_retires_at_the_address_that_runs_it():
