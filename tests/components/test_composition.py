@@ -109,6 +109,14 @@ def test_deployed_nodes_get_no_other_secrets(monkeypatch):
         run_program(with_own_parts, preview=True)
 
 
+def test_cluster_generates_no_secrets_in_place_of_the_programs(monkeypatch):
+    cluster = {"urn": f"urn:pulumi:lab::p::{tokens.CLUSTER}::main", "type": tokens.CLUSTER}
+    resources = deployed_resources(make_plan(TOPOLOGY, patches=ROOT / "patches"))
+    monkeypatch.setattr(StateReader, "resources", [cluster, *resources])
+    with pytest.raises(pulumi.RunError, match="would get new machine secrets"):
+        run_program(lambda: ts.Cluster("main", ts.ClusterArgs(TOPOLOGY)), preview=True)
+
+
 def test_commands_see_only_the_secrets_that_the_cluster_was_given():
     def entry(kind, name, **keys):
         return {"urn": f"urn:pulumi:a::b::{kind}::{name}", "type": kind.rpartition("$")[2], **keys}

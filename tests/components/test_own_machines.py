@@ -8,13 +8,15 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.inputs import plan as planning
+from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.replacement_order import ReplacementOrder
 from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.state.previous import StateReader
-from talos_stacks.components.update import own_machines
+from talos_stacks.components.update import machines, own_machines
 from talos_stacks.components.update.own_machines import MachineSteps, with_departed
 
 import talos_stacks as ts
+from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.checkout import ROOT
@@ -86,14 +88,23 @@ def test_dropped_node_retires_at_the_address_that_runs_it():
 
 
 async def step_errors(
-    name, hook, *, edit=lambda topology: topology, state=None, new=None, address="192.0.2.9", is_given=True
+    name,
+    hook,
+    *,
+    edit=lambda topology: topology,
+    state=None,
+    new=None,
+    address="192.0.2.9",
+    is_given=True,
+    was="",
+    first=False,
 ):
     """Return the errors of a preview in which Pulumi runs one hook for a node's machine."""
     plan = lab_plan()
     resources = deployed_resources(plan)
     for entry in resources:
         if entry["urn"].endswith(f":Membership::{name}"):
-            urn = f"urn:pulumi:a::b::Server::{name}"
+            urn = f"urn:pulumi:a::b::Server::{was or name}"
             entry |= {"inputs": {"machine": "1", "machineUrn": urn}, "outputs": {"machine": "1"}, "replaceWith": [urn]}
     deployed = read_state(resources)
     deployed = state(deployed) if state else deployed
@@ -110,7 +121,12 @@ async def step_errors(
         urn = id
 
     resource = Resource()
-    held = SimpleNamespace(machines={resource: SimpleNamespace(is_deleted_first=False, release=list)}, handlers={})
+    held = SimpleNamespace(
+        machines={
+            resource: SimpleNamespace(is_deleted_first=first, props={}, opts=pulumi.ResourceOptions(), release=list)
+        },
+        handlers={},
+    )
     given = SimpleNamespace(machines={name: resource} if is_given else {}, addresses={name: address})
     try:
         await MachineSteps(given, held, edit(plan.topology), deployed, StateIndex(resources)).run()
@@ -184,6 +200,36 @@ async def test_only_a_change_of_labels_needs_no_drain(notes, new, is_drained):
     assert await step_errors("lab-worker-01", "before_update", new=new) == ""
     assert bool(notes) is is_drained
     assert bool(await step_errors("lab-worker-01", "before_update", new=new, edit=holding)) is is_drained
+
+
+async def test_renamed_machine_does_not_count_as_deleted_first(notes):
+    assert await step_errors("lab-worker-01", "before_create", first=True, edit=holding) == ""
+    assert "has `hold`" in await step_errors("lab-worker-01", "before_create", first=True, edit=holding, was="old")
+
+
+def test_node_cannot_lose_the_link_to_its_machine(monkeypatch):
+    resources = deployed_resources(make_plan(small_cluster("bare-metal"), patches=ROOT / "patches"))
+    membership = next(entry for entry in resources if entry["type"] == tokens.MEMBERSHIP)
+    membership["inputs"] = {"machine": "1", "machineUrn": "urn:pulumi:a::b::any:index:Server::first"}
+    monkeypatch.setattr(StateReader, "resources", resources)
+    with pytest.raises(pulumi.RunError, match="could delete the machine of small-controlplane without a drain"):
+        run_program(lambda: ts.Cluster("main", ts.ClusterArgs(small_cluster("bare-metal"))), preview=True)
+
+
+async def test_configured_machine_is_no_successor():
+    rollout = AsyncMock(**{"probe.wait_for_response.return_value": False})
+    with pytest.raises(pulumi.RunError, match="already has a machine config"):
+        await Rollout.check_new_machine(rollout, lab_plan().topology.workers[0])
+
+
+async def test_failed_step_keeps_the_old_machines(monkeypatch):
+    monkeypatch.setattr(pulumi.Output, "from_input", lambda coroutine: coroutine)
+    monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: False)
+    monkeypatch.setattr(machines, "revert_removals", AsyncMock())
+    change = SimpleNamespace(previous=SimpleNamespace(deployed=DeployedState(new_machines={"cp-1"})))
+    failed = AsyncMock(**{"kubeconfig.future.return_value": None})  # as with --continue-on-error
+    with pytest.raises(pulumi.RunError, match="the old machines were kept"):
+        await machines.finish_update(change, AsyncMock(), AsyncMock(), failed)
 
 
 async def test_blank_successor_does_not_make_its_node_count_as_down():

@@ -9,9 +9,10 @@ from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.clients.talos.errors import EndpointError, ProxiedError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health import etcd
-from talos_stacks.health.cluster import wait_to_join
+from talos_stacks.health.cluster import wait_for_other_control_planes, wait_to_join
 from talos_stacks.health.members import EtcdCluster
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.utilities.ports import TALOS_API_PORT
 from tests.memory_cluster.calls import hang
 from tests.memory_cluster.errors import RpcError
@@ -28,6 +29,18 @@ async def test_healthy_members_are_up_and_one_leads(memory):
     found = (await views(memory)).values()
     assert [view.is_leader for view in found] == [True, False, False]
     assert all(view.up and len(view.members) == 3 and not view.leaderless for view in found)
+
+
+async def test_next_machine_of_a_member_is_no_missing_vote(memory):
+    known = [*memory.control_planes, NodeRef("cp3", "192.0.2.99")]
+    assert (await views(memory, known))["cp3"].up
+    await wait_for_other_control_planes(
+        known[0],
+        [*known[:2], known[3]],
+        memory.credentials,
+        wait_options=WaitOptions(timeout=30),
+        leaving=[known[2]],
+    )
 
 
 @pytest.mark.parametrize(
