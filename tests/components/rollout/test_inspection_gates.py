@@ -288,7 +288,7 @@ async def test_tpm_key_is_not_sealed_on_a_new_machine_while_secure_boot_is_off(l
     keys = {"a": [state_key(tpm={})], "b": [state_key(tpm={})], "c": [state_key(tpm={"options": {"pcrs": [0]}})]}
     update = Update(lab, keys, **SECURE)
     if is_vm:
-        monkeypatch.setattr(type(update.a), "selected_disk", None)
+        monkeypatch.setattr(type(update.a), "is_vm", True)
     with pytest.raises(pulumi.RunError, match="Secure Boot is off, and a TPM key that is sealed now"):
         await update.hardware.check(update.a, is_new=True)
     for node in (update.b, update.c):
