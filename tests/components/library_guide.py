@@ -6,9 +6,9 @@ import shutil
 from tests.checkout import ROOT
 
 
-def snippet(phrase):
+def snippet(phrase, page="library"):
     """Return the only Python block with this phrase."""
-    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/how-to/library.md").read_text(), re.S)
+    blocks = re.findall(r"```python\n(.*?)```", (ROOT / f"docs/how-to/{page}.md").read_text(), re.S)
     (block,) = (block for block in blocks if phrase in block)
     return block
 

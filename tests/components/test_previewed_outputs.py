@@ -155,7 +155,8 @@ def test_update_stops_before_it_begins_a_change_that_replaces_a_provider(change,
     monkeypatch.setitem(PROVIDERS, "plain", {"kubeconfig": kubeconfig})
     state = deployed_resources(make_plan(topology, patches=ROOT / "patches"))
     monkeypatch.setattr(StateReader, "resources", state)
-    monkeypatch.setattr(PreviousState, "resources", [STATE[0] | {"outputs": {"kubeconfig": kubeconfig}}])
+    secrets = {"urn": f"urn:a::b::{tokens.CLUSTER}${tokens.SECRETS}::c", "type": tokens.SECRETS, "outputs": {"id": "c"}}
+    monkeypatch.setattr(PreviousState, "resources", [STATE[0] | {"outputs": {"kubeconfig": kubeconfig}}, secrets])
     deploy_providers(monkeypatch)
     if change == "rotation":
         topology["secrets"]["rotations"] = {"kubernetes": 1}

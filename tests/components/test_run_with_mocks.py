@@ -89,7 +89,7 @@ def test_real_token_rotations_import_and_snapshot_need_nothing_outside(tmp_path)
     assert "https://10.30.0.111:6443" in stack.outputs["kubeconfig"]
 
 
-def test_guide_creates_own_machines_before_the_cluster(tmp_path):
+def test_cluster_waits_for_machines_in_depends_on(tmp_path):
     class Cloud(pulumi.runtime.Mocks):
         def new_resource(self, args):
             return f"{args.name}_id", {**args.inputs, "serial": "S1"}
@@ -102,11 +102,26 @@ def test_guide_creates_own_machines_before_the_cluster(tmp_path):
         pulumi.export(name, [machine.id, machine.serial])
         return machine
 
-    code = snippet("TopologyArgs(").rpartition("cluster =")[0] + snippet("depends_on=machines")
-    names = {"pulumi": pulumi, "create_machine": create_machine}
-    stack = run_with_mocks(lambda: exec(code, names), folder=tmp_path, mocks=Cloud())
+    def program():
+        exec(snippet("TopologyArgs(").rpartition("cluster =")[0], names := {})
+        machines = [create_machine("edge-01", "192.168.1.121")]
+        Cluster("edge", ClusterArgs(names["topology"]), pulumi.ResourceOptions(depends_on=machines))
+
+    stack = run_with_mocks(program, folder=tmp_path, mocks=Cloud())
     assert list(stack.resources)[:2] == ["cloud:index:Machine", "talos-stacks:index:Cluster"]
     assert stack.outputs == {"edge-01": ["edge-01_id", "S1"]}
+
+
+def test_guide_gives_each_node_its_own_machine(tmp_path):
+    class Server(pulumi.CustomResource):
+        def __init__(self, name, image, opts):
+            super().__init__("cloud:index:Server", name, {"image": image, "address": f"10.40.0.1{name[-1]}"}, opts)
+
+    code = snippet("machine_options(", "own-machines")
+    stack = run_with_mocks(lambda: exec(code, {"Server": Server}), folder=tmp_path)
+    assert "/v1.14.9/nocloud-amd64" in stack.resources["cloud:index:Server"]["cp-1"]["image"]
+    membership = stack.resources["talos-lifecycle:index:Membership"]["cp-2"]
+    assert membership["address"] == "10.40.0.12" and membership["machineUrn"].endswith("Server::cp-2")
 
 
 def test_each_run_has_its_own_config_and_modules_even_after_a_failure(project):
