@@ -9,7 +9,7 @@ from talos_stacks.components.testing.engine import Monitor
 
 from talos_stacks import run_with_mocks
 from tests.checkout import ROOT
-from tests.components.test_run_with_mocks import no_network  # noqa: F401 - an autouse fixture
+from tests.components.offline import no_network  # noqa: F401 - an autouse fixture
 
 pytestmark = pytest.mark.slow
 

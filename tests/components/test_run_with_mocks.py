@@ -2,7 +2,6 @@
 
 import asyncio
 import shutil
-import socket
 import subprocess
 import sys
 
@@ -14,26 +13,12 @@ from talos_stacks.project import stack_names
 from tests.checkout import ROOT
 from tests.components.library_guide import snippet, write_program
 from tests.components.mocked import run_program
+from tests.components.offline import no_network  # noqa: F401 - an autouse fixture
 from tests.e2e.support.small import small_cluster
 from tests.topology.samples import staging
 from tests.topology.stacks import cluster as read_cluster
 
 pytestmark = pytest.mark.slow
-
-
-@pytest.fixture(autouse=True)
-def no_network(monkeypatch):
-    """Block and record each attempt, because the program turns some failures into warnings."""
-    attempts = []
-
-    def block(*arguments, **_):
-        attempts.append(arguments)
-        raise OSError("blocked by the test")
-
-    monkeypatch.setattr(socket.socket, "connect", block)
-    monkeypatch.setattr(socket, "getaddrinfo", block)
-    yield
-    assert attempts == []
 
 
 @pytest.fixture
