@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -44,6 +45,8 @@ class ClusterUrns:
         if provider := PLATFORMS[self.platform_kind].provider:
             parents = [f"talos-stacks:{self.platform_kind}:{kind}" for kind in ("Platform", "Node")]
             urns.append(child_urn(self.cluster, name, *parents, provider.machine_type))
+        elif (member := self.state.recorded(tokens.MEMBERSHIP).get(name)) and (own := member.input(MACHINE_URN)):
+            urns.append(own)
         return urns + [item.urn for item in self.state if item.is_part_of_node(name)]
 
 

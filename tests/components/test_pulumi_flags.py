@@ -9,6 +9,7 @@ from talos_stacks.components.changes.operations import ClusterUrns
 from talos_stacks.components.update.pulumi_flags import check_irreplaceable, check_partial_update
 
 from talos_stacks.internal_variables import UNREACHABLE_VMS
+from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.machineconfig import Plan
 from talos_stacks.pulumi_cli import invocation
 from talos_stacks.pulumi_state import StateIndex, tokens
@@ -119,6 +120,18 @@ def test_partial_update_never_splits_an_operation(check, operation, flags):
 )
 def test_partial_update_may_make_all_of_an_operation_or_none(check, operation, flags):
     assert check(operation, flags) == []
+
+
+@pytest.mark.parametrize(("owner", "is_split"), [(NODE, True), ("lab-worker-02", False)])
+def test_programs_own_machine_is_part_of_its_nodes_removal(monkeypatch, owner, is_split):
+    machine = "urn:pulumi:lab::talos-stacks::hcloud:index/server:Server::server"
+    resources = [
+        {**item, "inputs": {MACHINE_URN: machine}} if item["urn"].endswith(f"{tokens.MEMBERSHIP}::{owner}") else item
+        for item in deployed_resources(lab_plan())
+    ]
+    monkeypatch.setattr(invocation, "invocations", lambda _: [invocation.Invocation(["--target", machine], None)])
+    errors = check_partial_update(CHANGES[REMOVAL](), ClusterUrns(CLUSTER, StateIndex(resources), "bare-metal"), [])
+    assert any(f"might leave {REMOVAL} half done" in error for error in errors) is is_split
 
 
 def test_target_replace_leads_to_replace(check, monkeypatch):

@@ -75,6 +75,7 @@ def test_control_plane_machine_is_replaced_and_worker_is_removed(tmp_path):
         assert_replaced(lab.apply(), "cp-2.1", "cp-2.2")
 
         lab.configure(workers=1)
+        assert "the removal of worker-2 half done" in lab.up("--target", "**:Machine::worker-2", fails=True)
         assert_retired(lab.apply(), "worker-2.1")
         assert_converged(lab, "cp-1.1", "cp-2.2", "cp-3.1", "worker-1.1")
 
