@@ -101,7 +101,7 @@ durations: setup ## print the slowest test files of the JUnit reports in out/
 	@$(BIN)/python -m tests.slowest $(wildcard out/*.xml)
 
 .PHONY: mutations
-mutations: setup $(if $(TESTS),,protoc $(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/health]
+mutations: setup $(if $(TESTS),,protoc $(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/lifecycle/health]
 	@$(BIN)/python -m tests.mutations --workers $(WORKERS) $(if $(MODULE),--module $(MODULE)) $(if $(TESTS),--tests $(TESTS)) \
 		$(if $(OPERATORS),--operators $(OPERATORS)) \
 		$(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(BUDGET),--budget $(BUDGET)) $(if $(filter yes,$(RESUME)),--resume)

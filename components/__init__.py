@@ -8,7 +8,7 @@ The package is imported as ``talos_stacks.components``, so its modules import ea
 from typing import TYPE_CHECKING
 
 from talos_stacks.deprecated import forward
-from talos_stacks.program_report import start_report
+from talos_stacks.state.report import start_report
 
 if TYPE_CHECKING:
     from .exports import *  # noqa: F403

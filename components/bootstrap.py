@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pulumi
 from pulumiverse_talos import machine
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
 
 from .relay.endpoints import RelayEndpoints

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pulumi
 
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
 
 from .bring_up_steps import BringUpSteps
 from .machines import Platform

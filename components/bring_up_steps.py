@@ -12,14 +12,14 @@ from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server
-from talos_stacks.deployed.state import MIGRATED, DeployedState
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.core.machine_identity import Roster
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
-from talos_stacks.machine_identity import Roster
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.pulumi_state.cluster import CONTRACT, IS_NEW, STOP_FOR_EARLIER_RELEASES
+from talos_stacks.state.cluster import CONTRACT, IS_NEW, STOP_FOR_EARLIER_RELEASES
+from talos_stacks.state.deployed import MIGRATED, DeployedState
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
@@ -264,7 +264,7 @@ class BringUpSteps:
         options = self._lifecycle_options(
             replace_with=[membership],
             # An interrupted update must not leave the old entry beside the new one, and must leave the node's
-            # ConfigurationApply marked as deleted. `talos_stacks.pulumi_state.leftovers` explains why.
+            # ConfigurationApply marked as deleted. `talos_stacks.state.leftovers` explains why.
             delete_before_replace=True,
             ignore_changes=["version", "schematic", "image"] if node.hold else None,
             replace_on_changes=["version", "schematic"] if has_yet_to_join else None,

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pulumi
 from pulumiverse_talos import machine
 
-from talos_stacks.deployed.state import DeployedState, sent_config
+from talos_stacks.state.deployed import DeployedState, sent_config
 from talos_stacks.topology import Node, Topology
 
 from .relay.endpoints import RelayEndpoints
@@ -55,7 +55,7 @@ def apply_config(args: ConfigApplyArgs, opts: pulumi.ResourceOptions) -> machine
         config = pulumi.Output.secret(sent_config(stored.inputs, stored.outputs))
     own_options = pulumi.ResourceOptions(
         replace_with=args.predecessors,
-        delete_before_replace=True,  # `talos_stacks.pulumi_state.leftovers` explains why
+        delete_before_replace=True,  # `talos_stacks.state.leftovers` explains why
         ignore_changes=ignored,
     )
     return machine.ConfigurationApply(

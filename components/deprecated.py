@@ -7,13 +7,13 @@ import pulumi
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError, address_map
 from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
+from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.machineconfig import Patch, Schematic
 from talos_stacks.machinery import Bundle, KeyPair, parse_configuration
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 from .images import BootImages, BootImagesArgs
 from .inputs.project_folder import PROJECT

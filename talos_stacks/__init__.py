@@ -19,8 +19,8 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 
 from talos_stacks import deprecated
-from talos_stacks.utilities import process
-from talos_stacks.utilities.lazy import lazy_exports
+from talos_stacks.core import process
+from talos_stacks.core.lazy import lazy_exports
 
 if TYPE_CHECKING:
     from talos_stacks.components import *  # noqa: F403
@@ -66,4 +66,4 @@ def pulumi() -> None:
 
 def provider() -> None:
     """Serve the talos-lifecycle provider. Pulumi starts it through provider/pulumi-resource-talos-lifecycle."""
-    runpy.run_module("talos_stacks.lifecycle_provider", run_name="__main__")
+    runpy.run_module("talos_stacks.engine.plugin", run_name="__main__")

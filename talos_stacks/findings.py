@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
-from talos_stacks.utilities.secret_patterns import URL_CREDENTIALS as URL_CREDENTIALS
-from talos_stacks.utilities.secret_patterns import has_credential
+from talos_stacks.core.secret_patterns import URL_CREDENTIALS as URL_CREDENTIALS
+from talos_stacks.core.secret_patterns import has_credential
 
 WARNING_PREFIX = "warning: "
 """Starts a progress line that is a warning."""

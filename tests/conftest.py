@@ -14,8 +14,8 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
-from talos_stacks.utilities import masking
-from talos_stacks.utilities.pipeline import is_pipeline
+from talos_stacks.core import masking
+from talos_stacks.core.pipeline import is_pipeline
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
 from tests.without_lab import without_lab
@@ -101,7 +101,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 @pytest.fixture(scope="session")
 def engine() -> Path:
     """The Pulumi CLI."""
-    from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
+    from talos_stacks.engine.tools import PULUMI, ensure_tool
 
     return ensure_tool(PULUMI)
 

@@ -12,10 +12,10 @@ from grpclib.server import Server
 
 from talos_stacks.clients.talos import tls
 from talos_stacks.clients.talos.channel import NoDetails
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
 from talos_stacks.simulator.machine.api.dispatch import METHODS
-from talos_stacks.utilities.ports import TALOS_API_PORT
 from tests.e2e.support import runner
 
 

@@ -7,7 +7,7 @@ from functools import wraps
 
 import pytest
 
-from talos_stacks.pulumi_cli import tools
+from talos_stacks.engine import tools
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, kubernetes
 from tests.oracle import library
 from tests.tiers import tier_of

@@ -4,8 +4,8 @@ import os
 from pathlib import Path
 from unittest.mock import patch
 
-from talos_stacks.internal_variables import INPUTS_REPORT
-from talos_stacks.program_report import ProgramReport, ReportFile, send
+from talos_stacks.core.internal_variables import INPUTS_REPORT
+from talos_stacks.state.report import ProgramReport, ReportFile, send
 
 
 def request_report(folder, monkeypatch):

@@ -31,8 +31,8 @@ ALLOWED = {
     "talos_stacks/cli/commands/import_/tofu.py": "`pulumi stack export",
     "talos_stacks/cli/commands/new/requirements.py": "make setup",
     "talos_stacks/cli/commands/update/missing_fixes.py": "make setup",
-    "talos_stacks/pulumi_cli/downloads.py": "make setup",
-    "talos_stacks/pulumi_cli/invocation.py": "run `pulumi up`",
+    "talos_stacks/engine/downloads.py": "make setup",
+    "talos_stacks/engine/invocation.py": "run `pulumi up`",
 }
 """The commands for plain Pulumi or another Pulumi program, and the one that installs a project's own talos-stacks."""
 TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/**/*.*")

@@ -125,9 +125,9 @@ def test_one_function_builds_every_platform_client():
     clients = re.compile(r"talos_stacks\.clients\.(proxmox|openstack|scaleway)[\w.]*\.(Client|Session)")
     users = {path: called_classes(path) for path in files(*PACKAGES)}
     builders = [path for path, names in users.items() if any(map(clients.fullmatch, names))]
-    assert builders == [ROOT / "talos_stacks/platform_clients.py"]
-    unchecked = [path for path, names in users.items() if "talos_stacks.platform_clients.CHECKED_BY_PROGRAM" in names]
-    in_provider = ("deployed/leaving_vms.py", "lifecycle/kubeadm_removal/run.py")
+    assert builders == [ROOT / "talos_stacks/platforms/clients.py"]
+    unchecked = [path for path, names in users.items() if "talos_stacks.platforms.clients.CHECKED_BY_PROGRAM" in names]
+    in_provider = ("platforms/proxmox/leaving_vms.py", "lifecycle/kubeadm_removal/run.py")
     assert sorted(unchecked) == [ROOT / "talos_stacks" / path for path in in_provider]
 
 
@@ -172,7 +172,9 @@ def test_rules_search_no_config_text():
     """The text of a setting depends on the contract, so such a rule is silently off for some clusters."""
     searches = [
         f"{path.relative_to(ROOT)}:{node.lineno}"
-        for path in files("components.changes", "components.rollout", "talos_stacks.deployed", "talos_stacks.lifecycle")
+        for path in files(
+            "components.changes", "components.rollout", "talos_stacks.lifecycle.updates", "talos_stacks.lifecycle"
+        )
         for node in syntax(path)
         if (isinstance(node, ast.Compare) and isinstance(node.ops[0], ast.In | ast.NotIn))
         and is_config_text(node.comparators[0])
@@ -240,11 +242,11 @@ OTHER_PROGRAMS = {
     "machineconfig/checks/talosctl.py": "talosctl",
     "project/git_ignore.py": "Git",
     "project/install_packages.py": "pip or uv",
-    "pulumi_cli/language_host.py": "the Pulumi program",
-    "pulumi_cli/ports/port_keeper.py": "the port keeper",
-    "pulumi_cli/signals.py": "the witness",
-    "pulumi_cli/console/text_encoding.py": "this command again",
-    "pulumi_cli/tools/build.py": "Go",
+    "engine/language_host.py": "the Pulumi program",
+    "engine/ports/port_keeper.py": "the port keeper",
+    "engine/signals.py": "the witness",
+    "core/console/text_encoding.py": "this command again",
+    "engine/tools/build.py": "Go",
 }
 
 
@@ -252,4 +254,4 @@ def test_only_the_launcher_starts_pulumi():
     """If a module starts another program, add it to the list."""
     real = set(files("components", "talos_stacks")) - set(files("talos_stacks.simulator"))
     starting = {path for path in real if STARTS_A_PROCESS.search(path.read_text())}
-    assert starting == {ROOT / "talos_stacks" / name for name in (*OTHER_PROGRAMS, "pulumi_cli/launcher.py")}
+    assert starting == {ROOT / "talos_stacks" / name for name in (*OTHER_PROGRAMS, "engine/launcher.py")}

@@ -9,22 +9,22 @@ from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow
 
-FOLDERS = ("components/rollout", "talos_stacks/health", "talos_stacks/lifecycle")
+FOLDERS = ("components/rollout", "talos_stacks/lifecycle/health", "talos_stacks/lifecycle")
 CLIENT_ERROR = re.compile(r"(Talos|Kubernetes\w*|Redfish|Operation)Error|NotReady|CLIENT_ERRORS")
 EMPTY = {"return", *(f"return {value}" for value in ("None", "False", "''", "0", "0.0", "()", "[]", "{}", "set()"))}
 EXISTING = {
     "components/rollout/dead_member.py:_delete_node",
-    "health/clocks.py:is_waiting_for_clock",
-    "health/clocks.py:node_time",
-    "health/conditions.py:in_maintenance",
-    "health/crashes.py:last_error",
-    "health/etcd.py:_has_kubeadm_node",
-    "health/etcd_alarms.py:active_alarms",
-    "health/etcd_maintenance.py:_alarms",
-    "health/identity.py:_list_members",
-    "health/identity.py:require_identity",
-    "health/pulling.py:explain_failed_pull",
-    "health/workload/shortfalls.py:_last_warning",
+    "lifecycle/health/clocks.py:is_waiting_for_clock",
+    "lifecycle/health/clocks.py:node_time",
+    "lifecycle/health/conditions.py:in_maintenance",
+    "lifecycle/health/crashes.py:last_error",
+    "lifecycle/health/etcd.py:_has_kubeadm_node",
+    "lifecycle/health/etcd_alarms.py:active_alarms",
+    "lifecycle/health/etcd_maintenance.py:_alarms",
+    "lifecycle/health/identity.py:_list_members",
+    "lifecycle/health/identity.py:require_identity",
+    "lifecycle/health/pulling.py:explain_failed_pull",
+    "lifecycle/health/workload/shortfalls.py:_last_warning",
     "lifecycle/node/config_change.py:has_config",
     "lifecycle/node/early_config.py:running_early_config",
     "lifecycle/node/erased_disks.py:describe_erased_disks",
@@ -69,7 +69,7 @@ def functions_in(path):
 
 
 def test_no_further_function_turns_an_error_of_a_client_into_an_empty_value():
-    """Return ``Unknown`` from talos_stacks/health/unmet.py instead. Remove a function that no longer does so."""
+    """Return ``Unknown`` from lifecycle/health/unmet.py instead. Remove a function that no longer does so."""
     found = set()
     for folder in FOLDERS:
         for path in (ROOT / folder).rglob("*.py"):

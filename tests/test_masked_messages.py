@@ -17,16 +17,16 @@ from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.clients.redfish import Redfish, RedfishError
+from talos_stacks.core.cel import Expression, ExpressionError
+from talos_stacks.core.masking import MASK, add_secrets
+from talos_stacks.engine.ports import port_keeper
+from talos_stacks.engine.ports.port_forwards import PortForwardError, Purpose, print_notice
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.change_text import format_change
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine
-from talos_stacks.pulumi_cli.ports import port_keeper
-from talos_stacks.pulumi_cli.ports.port_forwards import PortForwardError, Purpose, print_notice
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.utilities.cel import Expression, ExpressionError
-from talos_stacks.utilities.masking import MASK, add_secrets
 from tests.e2e.support.small import small_cluster
 from tests.migration.talos.clusters import ExampleCluster, configurations
 

@@ -23,7 +23,7 @@ def attributes():
 before = dict(attributes())
 import talos_stacks
 talos_stacks._program_module()
-import talos_stacks.cli.main, talos_stacks.clients.talos.client, talos_stacks.lifecycle_provider.server
+import talos_stacks.cli.main, talos_stacks.clients.talos.client, talos_stacks.engine.plugin.server
 after = dict(attributes())
 print([path for path, value in before.items() if after.get(path) is not value])
 """

@@ -22,7 +22,7 @@ ENTRY_POINTS = {
     "talos-stacks status": (COMMAND.format("status"), set()),
     "talos-stacks-pulumi": ("import talos_stacks.cli.commands.pulumi", set()),
     "talos-stacks-lab": ("import talos_stacks.simulator.cli", {*RENDERING, "grpclib"}),
-    "provider": ("import talos_stacks.lifecycle_provider.server", {"grpc", "pulumi", "yaml"}),
+    "provider": ("import talos_stacks.engine.plugin.server", {"grpc", "pulumi", "yaml"}),
     "program": ("import talos_stacks.components.stack", {*RENDERING, "grpc", "grpclib", "pulumi", "pulumiverse_talos"}),
     "program on OpenStack": (
         "import talos_stacks.components.nodes.openstack.queries",

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.tools import HELM, ensure_tool
-from talos_stacks.releases.versions import Contract
+from talos_stacks.engine.tools import HELM, ensure_tool
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests import groups, other_tools, slowest, tiers
 from tests.checkout import ROOT

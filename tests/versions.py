@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS, DEFAULT_VERSIONS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS, DEFAULT_VERSIONS
 
 DEFAULT = DEFAULT_VERSIONS
 """The ``versions`` of a new cluster. Copy it before you change it: ``{**DEFAULT, "talos": NEXT_TALOS_PATCH}``."""

@@ -3,7 +3,7 @@
 import os
 import shutil
 
-from talos_stacks.pulumi_cli.tools import release_folders
+from talos_stacks.engine.tools import release_folders
 
 
 def find_program(name: str) -> str | None:

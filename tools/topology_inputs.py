@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.core.trees import walk
 from talos_stacks.topology.introspection import fields_of, marks_of
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.platforms import PLATFORMS, bare_metal
 from talos_stacks.topology.schema import stack_schema
 from talos_stacks.topology.unknown_values import OutputKind
-from talos_stacks.utilities.trees import walk
 
 Schema = dict[str, Any]
 

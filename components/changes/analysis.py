@@ -5,12 +5,12 @@ from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
 from talos_stacks.clients.talos.manifests import declared, dropped_objects, named_objects
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers, is_waived
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
-from talos_stacks.pulumi_state.change_record import ChangeRecord
+from talos_stacks.state.change_record import ChangeRecord
+from talos_stacks.state.deployed import DeployedState
 
 from . import (
     added_links,

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding, format_path, merge_by_node
 from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.waivers import BREAKING_CHANGE, is_waived
@@ -14,7 +13,8 @@ from talos_stacks.machineconfig.immutable_fields import (
     changed_bootstrap_fields,
     is_rotated,
 )
-from talos_stacks.pulumi_state.change_record import ChangeRecord
+from talos_stacks.state.change_record import ChangeRecord
+from talos_stacks.state.deployed import AppliedConfig
 
 from .change import StackChange
 

@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.talos.manifests import declared, digest, settings_digest
-from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.lifecycle.manifests.spec import HELD
 from talos_stacks.machineconfig.cilium.settings import Port
@@ -23,8 +22,9 @@ from talos_stacks.machineconfig.pod_network import (
     network_parts,
     part_of_objects,
 )
-from talos_stacks.releases.talos_features import has_manifest_inventory
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.talos_features import has_manifest_inventory
+from talos_stacks.machinery.releases.versions import parse_tag
+from talos_stacks.state.deployed import AppliedConfig
 
 from .change import StackChange
 

@@ -2,7 +2,7 @@
 
 import pulumi
 
-from talos_stacks.deployed.differences import comparable_configs
+from talos_stacks.lifecycle.updates.differences import comparable_configs
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.provenance.causes import cause_finder

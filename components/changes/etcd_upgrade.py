@@ -7,16 +7,16 @@ be able to take both steps. The cluster's version is the lowest one among its me
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.component_arguments import settings_of, table_of
 from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks.arguments import missing_etcd_flags
 from talos_stacks.machineconfig.checks.waivers import ETCD_UPGRADE
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.arguments import managed_arguments
+from talos_stacks.machinery.component_arguments import settings_of, table_of
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.releases.compatibility import ETCD, ETCD_UPGRADE_FROM, etcd_join_error, upgrade_path_error
-from talos_stacks.releases.versions import Contract, Version, image_version, parse_tag
+from talos_stacks.machinery.releases.compatibility import ETCD, ETCD_UPGRADE_FROM, etcd_join_error, upgrade_path_error
+from talos_stacks.machinery.releases.versions import Contract, Version, image_version, parse_tag
 from talos_stacks.topology import Node, Topology
 
 from .change import StackChange

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import Finding, join_names
+from talos_stacks.state.deployed import AppliedConfig
 
 from .change import StackChange
 

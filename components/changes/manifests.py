@@ -10,8 +10,8 @@ from talos_stacks.clients.talos.manifests import dropped_objects, named_objects
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.manifests.spec import ADDED, DATA_KINDS, REMOVED, UNLISTED, changes, released_control_planes
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key
-from talos_stacks.releases.talos_features import has_manifest_inventory
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.talos_features import has_manifest_inventory
+from talos_stacks.machinery.releases.versions import parse_tag
 
 _FIRST_SYNC = (
     "the bootstrap manifests are synced to this cluster for the first time: changes that Talos never applied are"

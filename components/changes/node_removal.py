@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 import pulumi
 
-from talos_stacks.health.quorum import majority
+from talos_stacks.lifecycle.health.quorum import majority
 from talos_stacks.lifecycle.servers.spec import describe_boot
 from talos_stacks.topology import Topology
 

@@ -8,10 +8,10 @@ from collections.abc import Collection, Iterator, Sequence
 
 import pulumi
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.health.quorum import ACCEPT, ACCEPT_HINT
-from talos_stacks.pulumi_cli.invocation import is_partial_update
+from talos_stacks.lifecycle.health.quorum import ACCEPT, ACCEPT_HINT
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 from ..runtime.messages import node_list

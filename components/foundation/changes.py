@@ -5,11 +5,12 @@ from collections.abc import Iterator, Sequence
 
 import pulumi
 
+from talos_stacks.core import tokens
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import Finding
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard.check import count_addresses, describe_users
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
-from talos_stacks.pulumi_state.erasures import (
+from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.state.erasures import (
     describe_foundation_data,
     describe_unconfirmed,
     has_storage,

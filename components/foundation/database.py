@@ -7,7 +7,8 @@ from typing import Any
 import pulumi
 from pulumiverse_scaleway import databases, secrets
 
-from talos_stacks.pulumi_state import StateResource, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import StateResource
 from talos_stacks.topology.platforms.scaleway import foundation
 
 from ..nodes.scaleway.provider import Locality

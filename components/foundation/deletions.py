@@ -9,9 +9,10 @@ import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from talos_stacks.core import tokens
+from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.findings import NOTHING, Finding, Path
-from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.platforms.scaleway.foundation.settings import Part, bucket_name, registry_name
 

@@ -2,7 +2,8 @@
 
 import pulumi
 
-from talos_stacks.pulumi_state import StateResource, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import StateResource
 
 from ..state.saved_plan import is_allowed_by_plan
 

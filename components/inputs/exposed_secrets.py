@@ -6,16 +6,16 @@ from functools import partial
 
 import pulumi
 
-from talos_stacks.deployed.known_findings import KnownFindings
-from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.core.trees import walk
+from talos_stacks.engine.passphrase import empty_passphrase
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
-from talos_stacks.pulumi_cli.passphrase import empty_passphrase
-from talos_stacks.pulumi_state import Resource
-from talos_stacks.restricted_secrets import program_credentials
+from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.migration.restricted_secrets import program_credentials
+from talos_stacks.state import Resource
+from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.stackfile.values import short_key
-from talos_stacks.utilities.trees import walk
 
 from ..runtime.lost_state import is_rebuilding
 from ..runtime.registry import current_program

@@ -6,11 +6,11 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.core.trees import map_strings, put, walk
 from talos_stacks.findings import NOTHING, Finding, Path, format_path
 from talos_stacks.topology.loader import output_kinds
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.unknown_values import UnknownValues
-from talos_stacks.utilities.trees import map_strings, put, walk
 
 from .plan import validation_error
 from .resolved_output import MANUAL, resolve_output

@@ -9,10 +9,10 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.core import limits
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.migration.kubeadm.pki import FILES
 from talos_stacks.migration.secrets_source import SecretsSource, pki_files, pki_source
-from talos_stacks.utilities import limits
 
 from ..runtime.sdk_patches import run_blocking
 from .project_folder import project_folder

@@ -8,7 +8,6 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.deployed.known_findings import KnownFindings
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
@@ -24,8 +23,10 @@ from talos_stacks.migration.kubeadm.preflight_inputs import (
 )
 from talos_stacks.migration.lost_state import as_import, check_rebuildable
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
+from talos_stacks.migration.validation import validate_stack
 from talos_stacks.project import PROJECT as NAMESPACE
-from talos_stacks.pulumi_state.provider_environment import conflicting_variables
+from talos_stacks.state.known_findings import KnownFindings
+from talos_stacks.state.provider_environment import conflicting_variables
 from talos_stacks.topology import Node, Topology, stackfile
 from talos_stacks.topology.misplaced_keys import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
@@ -37,7 +38,6 @@ from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError
 from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
-from talos_stacks.validation import validate_stack
 
 from ..changes.analysis import ERRORS, WARNINGS, analyze, describe
 from ..changes.change import StackChange

@@ -5,9 +5,9 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.core.masking import add_secrets
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, RECOVERED_SECRETS_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
-from talos_stacks.utilities.masking import add_secrets
 
 from .plan import validation_error
 from .resolved_output import resolve_output

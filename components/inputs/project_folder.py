@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pulumi
 
+from talos_stacks.engine.invocation import invocations
 from talos_stacks.project import is_project
 from talos_stacks.project.release import describe_newer_project
-from talos_stacks.pulumi_cli.invocation import invocations
 
 from ..runtime.registry import current_program
 from ..runtime.sdk_patches import is_inline_program

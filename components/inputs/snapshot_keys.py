@@ -1,9 +1,10 @@
 """Find the keys of the stack's snapshots before the program has registered its machine secrets."""
 
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import from_properties
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 from .plan import Plan

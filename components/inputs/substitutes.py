@@ -7,12 +7,12 @@ from itertools import chain, count
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core.trees import put, value_at, walk
 from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology.node_ranges import expand_nodes, mapping
 from talos_stacks.topology.port_forwards import SPAN
 from talos_stacks.topology.unknown_values import OutputKind, UnknownValues
-from talos_stacks.utilities.trees import put, value_at, walk
 
 from .plan import validation_error
 

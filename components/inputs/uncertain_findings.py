@@ -3,13 +3,13 @@
 from dataclasses import replace
 from pathlib import Path
 
+from talos_stacks.core.trees import map_strings, put
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.plan import Plan, unchecked_plan
+from talos_stacks.migration.validation import Validation
 from talos_stacks.topology import load
 from talos_stacks.topology.unknown_values import OutputKind
-from talos_stacks.utilities.trees import map_strings, put
-from talos_stacks.validation import Validation
 
 
 def find_unknown_patches(plan: Plan, project: Path) -> frozenset[Patch]:

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pulumi
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 

@@ -7,13 +7,13 @@ from typing import Any, ClassVar
 
 import pulumi
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding, Path, did_you_mean
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
-from talos_stacks.program_report.machines import MachineChange
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
-from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.report.machines import MachineChange
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 

@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.disk_settings import VolumeSettings, volume_settings
 from talos_stacks.machinery.cel.evaluate import evaluate
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
-from talos_stacks.pulumi_state.volumes import current_volumes
+from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.volumes import current_volumes
 from talos_stacks.topology import Topology
 
 from .base import OutputsLookup, PlatformModule, ResizableDisk

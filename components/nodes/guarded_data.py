@@ -8,12 +8,13 @@ a merge has lost, or a new default for all nodes.
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.disk_settings import volume_settings
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
-from talos_stacks.pulumi_state.erasures import has_storage
-from talos_stacks.pulumi_state.volumes import current_volumes, is_attached, platform_name
+from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.erasures import has_storage
+from talos_stacks.state.volumes import current_volumes, is_attached, platform_name
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.introspection import fields_of
 from talos_stacks.topology.platforms import PLATFORMS

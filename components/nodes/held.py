@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.state import Resource, StateIndex
 
 
 class HeldMachine:

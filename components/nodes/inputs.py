@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 import pulumi
 
-from talos_stacks.pulumi_state.inputs import Change, diff_state, reboot_causes
+from talos_stacks.state.inputs import Change, diff_state, reboot_causes
 
 
 def changed_inputs(update: pulumi.ResourceHookArgs) -> Iterator[Change]:

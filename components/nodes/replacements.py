@@ -10,10 +10,11 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.core import tokens
+from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal, tokens
-from talos_stacks.pulumi_state.inputs import DEFAULTS, diff_inputs
+from talos_stacks.state import Resource, StateIndex, StateResource, reveal
+from talos_stacks.state.inputs import DEFAULTS, diff_inputs
 
 from .rejections import Rejections
 

@@ -3,8 +3,8 @@
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady
-from talos_stacks.health.conditions import WORKER, control_plane_checks
-from talos_stacks.health.polling import WaitOptions, wait
+from talos_stacks.lifecycle.health.conditions import WORKER, control_plane_checks
+from talos_stacks.lifecycle.health.polling import WaitOptions, wait
 from talos_stacks.topology import Topology
 
 from ..runtime.progress_log import log_info

@@ -6,12 +6,12 @@ cluster without recording it.
 
 import pulumi
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import etcd
-from talos_stacks.health.conditions import ETCD, Condition, Unmet
-from talos_stacks.health.polling import WaitOptions, combine_errors, poll_until, wait
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.conditions import ETCD, Condition, Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, combine_errors, poll_until, wait
 from talos_stacks.topology import Topology
 
 from ..runtime.progress_log import log_info

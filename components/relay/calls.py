@@ -12,8 +12,8 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from talos_stacks.clients.talos import Code, TalosError
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Backoff, WaitOptions, poll_until
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions, poll_until
 from talos_stacks.topology import Node
 
 from ..runtime.progress_log import log_info

@@ -9,7 +9,7 @@ import pulumi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import Finding
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import MissingKeyError, SnapshotError

@@ -4,10 +4,10 @@ Anyone on the network path can pose as such a machine, so nothing that the machi
 """
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.reconfigure import may_reconfigure
+from talos_stacks.lifecycle.health.reconfigure import may_reconfigure
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 
@@ -58,7 +58,7 @@ class NodeTrust:
         return True
 
     async def _is_unregistered(self, node: Node, credentials: Credentials) -> bool | None:
-        from talos_stacks.health.unmet import Unknown
+        from talos_stacks.lifecycle.health.unmet import Unknown
         from talos_stacks.lifecycle.node.open_records import nodes_by_address  # not needed in a preview
 
         nodes = await nodes_by_address([NodeRef.of(peer) for peer in self._topology.controlplanes], credentials)

@@ -1,1 +1,1 @@
-"""The resource classes of the talos-lifecycle provider, which ``talos_stacks.lifecycle_provider`` implements."""
+"""The resource classes of the talos-lifecycle provider, which ``talos_stacks.engine.plugin`` implements."""

@@ -2,10 +2,10 @@
 
 import pulumi
 
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.lifecycle.talos_access import spec
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 

@@ -8,17 +8,16 @@ from ipaddress import ip_address
 
 import pulumi
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.health.lease import renewal_timeout
-from talos_stacks.health.polling import warn
 from talos_stacks.lifecycle.address_move.locate import Location, locate, require_vacant
 from talos_stacks.lifecycle.address_move.run import NodeMove
 from talos_stacks.lifecycle.address_move.spec import Move
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.polling import warn
 from talos_stacks.lifecycle.node.lease_reader import LeaseReader
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
@@ -28,6 +27,7 @@ from talos_stacks.machineconfig.address_move import with_endpoint
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.sections import parse_shared
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 from .amendment import Amendment

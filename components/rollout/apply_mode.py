@@ -2,7 +2,7 @@
 
 import pulumi
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.state.deployed import DeployedState
 
 _AUTO = "auto"
 _PROVIDER_MODES = {"auto": _AUTO, "reboot": _AUTO, "no_reboot": "no_reboot", "staged": "staged"}

@@ -2,8 +2,7 @@
 
 import pulumi
 
-from talos_stacks.deployed.state import ConfigImages
-from talos_stacks.health import vip
+from talos_stacks.lifecycle.health import vip
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
@@ -11,6 +10,7 @@ from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machineconfig.network_changes import can_break_connections
+from talos_stacks.state.deployed import ConfigImages
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import config_in

@@ -7,16 +7,16 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
-from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..runtime.progress_log import log_info

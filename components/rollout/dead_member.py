@@ -8,14 +8,14 @@ import asyncio
 
 import pulumi
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.lease import renewal_timeout
-from talos_stacks.health.polling import WaitOptions, assume, find_failing, retry_unknown
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS
+from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.polling import WaitOptions, assume, find_failing, retry_unknown
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.spec import NodeTask

@@ -7,9 +7,10 @@ from functools import partial
 import pulumi
 
 from talos_stacks.clients.talos import TalosError
-from talos_stacks.health.polling import retry_unknown
-from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.core.once import Once
+from talos_stacks.lifecycle.health.polling import retry_unknown
+from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection
 from talos_stacks.lifecycle.inspection.node_marks import marks_in
 from talos_stacks.lifecycle.node.early_config import MARK
@@ -18,7 +19,6 @@ from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
 from talos_stacks.machineconfig.address_move import is_same_except_for_rules
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.topology import Node
-from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext
 

@@ -11,11 +11,11 @@ from functools import partial
 import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import all_of
+from talos_stacks.lifecycle.health.polling import all_of
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import Node, Topology
 
 from .amendment import Amendment

@@ -4,9 +4,9 @@ from collections.abc import Container, Sequence
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import Condition, Unmet
-from talos_stacks.health.manifest_status import unapplied_manifests, unloaded_manifests
-from talos_stacks.health.polling import WaitOptions, wait
+from talos_stacks.lifecycle.health.conditions import Condition, Unmet
+from talos_stacks.lifecycle.health.manifest_status import unapplied_manifests, unloaded_manifests
+from talos_stacks.lifecycle.health.polling import WaitOptions, wait
 
 
 async def wait_for_first_manifests(

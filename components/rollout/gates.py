@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks.health.cluster import wait_to_join
+from talos_stacks.lifecycle.health.cluster import wait_to_join
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey

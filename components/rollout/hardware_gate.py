@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
-from talos_stacks.health.polling import label, poll_until
-from talos_stacks.health.try_mode import settled_configs
+from talos_stacks.core import progress
+from talos_stacks.core.once import Once
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet, in_maintenance
+from talos_stacks.lifecycle.health.polling import label, poll_until
+from talos_stacks.lifecycle.health.try_mode import settled_configs
 from talos_stacks.project.inventory import InventoryError
+from talos_stacks.state.pending import PendingChanges
 from talos_stacks.topology import Node
-from talos_stacks.utilities.once import Once
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks import progress
-from talos_stacks.health.polling import report_heartbeats
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.polling import report_heartbeats
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange

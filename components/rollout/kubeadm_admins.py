@@ -8,7 +8,7 @@ from http import HTTPStatus
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS

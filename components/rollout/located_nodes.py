@@ -5,12 +5,12 @@ from collections.abc import Collection, Mapping
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 from .context import RolloutContext, log_progress

@@ -4,18 +4,18 @@ import asyncio
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.health import etcd
-from talos_stacks.health.cluster import wait_to_join
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import poll_until, warn
+from talos_stacks.core import progress
+from talos_stacks.core.once import Once
+from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.cluster import wait_to_join
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import poll_until, warn
 from talos_stacks.lifecycle.kubeadm_removal.vip_holder import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node
-from talos_stacks.utilities.once import Once
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd

@@ -8,8 +8,8 @@ from dataclasses import replace
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import WaitOptions, warn
-from talos_stacks.health.workload.spec import SKIP, is_skipped
+from talos_stacks.lifecycle.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.kubeadm_removal.labels import save_labels
 from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor, wait_until_connected
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, poll_api

@@ -5,11 +5,11 @@ from collections.abc import Collection, Sequence
 
 import pulumi
 
+from talos_stacks.core.once import Once
+from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.steps import StepKind
-from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext, RolloutPart
 from .hook_pairs import HookPairs

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Mapping
 from functools import partial
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
-from talos_stacks.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.conditions import in_maintenance
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, report_heartbeats
+from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release

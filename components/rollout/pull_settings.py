@@ -7,15 +7,15 @@ from functools import partial
 import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.core.trees import is_within
+from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.impact import Effect, Impact, effects_of_texts
 from talos_stacks.machineconfig.network_changes import NETWORK_KINDS
 from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.pulumi_cli.invocation import is_partial_update
-from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
-from talos_stacks.utilities.trees import is_within
 
 from .amendment import Amendment
 from .context import RolloutContext, RolloutPart

@@ -9,12 +9,12 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_cli.invocation import is_partial_update
-from talos_stacks.releases.versions import image_version
+from talos_stacks.core.once import Once
+from talos_stacks.engine.invocation import is_partial_update
+from talos_stacks.machinery.releases.versions import image_version
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.report import ProgramReport
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.once import Once
 
 from ..changes.rebuilds import missing_voters
 from .hooks import Rollout

@@ -9,10 +9,10 @@ from collections.abc import Collection, Mapping
 
 import pulumi
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.once import Once
 
 from .hooks import Rollout
 from .registry import wait_for_steps

@@ -6,7 +6,7 @@ import pulumi
 
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.polling import label
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.once import Once
+from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.servers.spec import describe_boot
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
-from talos_stacks.utilities.once import Once
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart, as_run_error

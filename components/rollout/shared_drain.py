@@ -11,9 +11,9 @@ from typing import TypeVar
 import pulumi
 
 from talos_stacks.clients.talos import ApplyMode, Code, TalosError
-from talos_stacks.health.polling import label
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import label
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.early_config import MARK, running_early_config, unstage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
@@ -24,7 +24,7 @@ from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.topology import Node
 
 from ..resources.node import talos_installation

@@ -6,9 +6,9 @@ from dataclasses import replace
 from talos_stacks.machineconfig.impact import NO_KEXEC
 from talos_stacks.machineconfig.version_changes.table import changes_between
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
+from talos_stacks.machinery.releases.talos_features import uses_uki_cmdline
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.releases.talos_features import uses_uki_cmdline
-from talos_stacks.releases.versions import Contract
 
 from .amendment import Amendment
 

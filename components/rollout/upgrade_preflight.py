@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health import etcd
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.health.workload.spec import is_skipped
+from talos_stacks.core.once import Once
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Node
-from talos_stacks.utilities.once import Once
 
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd

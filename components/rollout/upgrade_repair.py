@@ -6,15 +6,15 @@ import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, PROXY
-from talos_stacks.health.polling import all_of, label
+from talos_stacks.engine.invocation import is_partial_update
+from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machineconfig.network_changes import network_changes
-from talos_stacks.pulumi_cli.invocation import is_partial_update
-from talos_stacks.releases.versions import Contract, image_version
+from talos_stacks.machinery.releases.versions import Contract, image_version
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart

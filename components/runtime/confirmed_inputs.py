@@ -15,7 +15,7 @@ from pulumi.runtime.config import CONFIG, get_config_env
 
 from talos_stacks.machineconfig import Plan
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.program_report import ProgramReport, is_report_requested, send
+from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology.stackfile import PARTS, StackFileContents
 
 from .registry import current_program

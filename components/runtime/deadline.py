@@ -5,8 +5,8 @@ import time
 
 import pulumi
 
+from talos_stacks.engine.invocation import invocations
 from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
-from talos_stacks.pulumi_cli.invocation import invocations
 
 from .registry import current_program
 

@@ -4,7 +4,7 @@ import os
 from dataclasses import dataclass
 from typing import Self
 
-from talos_stacks.internal_variables import (
+from talos_stacks.core.internal_variables import (
     CHECK_DELETION,
     CONFIRMED_DRIFT,
     CONFIRMED_INPUTS,
@@ -21,7 +21,7 @@ from talos_stacks.internal_variables import (
 
 @dataclass(frozen=True)
 class Instructions:
-    """The values of the variables in ``talos_stacks.internal_variables``. Plain Pulumi sets none of them."""
+    """The values of the variables in ``talos_stacks.core.internal_variables``. Plain Pulumi sets none of them."""
 
     is_state_check: bool
     is_deletion_check: bool

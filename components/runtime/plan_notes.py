@@ -2,7 +2,7 @@
 
 import pulumi
 
-from talos_stacks.program_report import is_report_requested
+from talos_stacks.state.report import is_report_requested
 
 
 class PlanNote(str):

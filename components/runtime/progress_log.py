@@ -2,7 +2,7 @@
 
 import pulumi
 
-from talos_stacks.progress import is_ephemeral
+from talos_stacks.core.progress import is_ephemeral
 
 
 def log_info(line: str) -> None:

@@ -17,7 +17,7 @@ from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from pulumi.runtime.proto.source_pb2 import StackTrace
 from pulumi.runtime.sync_await import _sync_await
 
-from talos_stacks.utilities.process import DEBUG_VARIABLE
+from talos_stacks.core.process import DEBUG_VARIABLE
 
 T = TypeVar("T")
 

@@ -6,8 +6,9 @@ import pulumi
 
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import with_server
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology
 
 

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, StateResource, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import Resource, StateResource
 
 
 def has_disk_gaps(state: Sequence[Resource]) -> bool:

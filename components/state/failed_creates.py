@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.state import Resource, StateIndex
 
 _INIT_ERROR = "#initerror"
 """The path that makes Pulumi replace a resource with ``initErrors`` (pkg/resource/deploy/step_generator.go)."""

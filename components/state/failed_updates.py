@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, StateIndex
-from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage
+from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state.host_outage import MANUAL, HostOutage
 
 
 def require_refresh_after_failure(

@@ -8,9 +8,10 @@ from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto.resource_pb2 import RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
-from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_cli.invocation import UNKNOWN_COMMAND, invocations
-from talos_stacks.pulumi_state import Resource, StateIndex, tokens, urn_name
+from talos_stacks.core import tokens
+from talos_stacks.engine.invocation import UNKNOWN_COMMAND, invocations
+from talos_stacks.state import Resource, StateIndex, urn_name
+from talos_stacks.state.report import ProgramReport, send
 
 from ..runtime.sdk_patches import is_inline_program
 from .release import is_newer_state

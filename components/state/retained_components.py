@@ -8,8 +8,8 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, StateIndex
-from talos_stacks.pulumi_state.tokens import BARE_METAL_NODE, MACHINE_CONFIG
+from talos_stacks.core.tokens import BARE_METAL_NODE, MACHINE_CONFIG
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Topology
 
 

@@ -7,16 +7,17 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.pulumi_cli.errors import PulumiError
-from talos_stacks.pulumi_cli.invocation import invocations, option_values
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens, urn_type
-from talos_stacks.pulumi_state.release import WRITTEN_BY
+from talos_stacks.core import tokens
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.invocation import invocations, option_values
+from talos_stacks.state import StateIndex, StateResource, urn_type
+from talos_stacks.state.release import WRITTEN_BY
 
 
 def reject_used_plan(state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""
     if file := _plan_file():
-        from talos_stacks.pulumi_cli.saved_plans.plan_origin import require_unused  # slow to import
+        from talos_stacks.engine.saved_plans.plan_origin import require_unused  # slow to import
 
         try:
             require_unused(state, file)

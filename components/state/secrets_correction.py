@@ -6,10 +6,11 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.core import tokens
 from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.secrets import encode_pem, from_properties, normalize_keys, read_secrets_yaml, to_properties
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology
 
 _FROM_KUBEADM = ("k8s", "k8s_aggregator", "k8s_service_account", "etcd", "bootstrap_token")

@@ -13,8 +13,9 @@ from pulumi.runtime.stack import run_in_stack
 
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.scaleway import client as scaleway
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node import local_routes
-from talos_stacks.pulumi_state import tokens, urn_type
+from talos_stacks.state import urn_type
 
 
 class Monitor(mocks.MockMonitor):

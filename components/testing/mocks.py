@@ -8,12 +8,12 @@ from typing import Any
 
 from pulumi.runtime import MockCallArgs, MockResourceArgs, Mocks, rpc
 
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.rotation.generate import generate_secrets as generate_rotated_secrets
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.pulumi_state import tokens
 
 _CONSTANT_OUTPUTS: Mapping[str, Mapping[str, Any]] = {
     tokens.STACK_REFERENCE: {"outputs": {}, "secretOutputNames": []},

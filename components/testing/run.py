@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock, patch
 
 import pulumi
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from talos_stacks.topology import Topology
 
 from .. import machine_secrets

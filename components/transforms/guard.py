@@ -12,8 +12,9 @@ from typing import Any
 import pulumi
 from pulumi.runtime import settings
 
+from talos_stacks.core import tokens
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_state import tokens, urn_type
+from talos_stacks.state import urn_type
 
 from ..runtime.messages import name_list
 from ..runtime.registry import current_program

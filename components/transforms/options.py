@@ -7,7 +7,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 
 GUARDED = (
     "additional_secret_outputs",  # encrypts generated keys in the state

@@ -8,7 +8,8 @@ import pulumi
 from pulumi.resource import DependencyProviderResource, DependencyResource
 from pulumi.runtime.resource_hooks import StubErrorHook, StubResourceHook
 
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 

@@ -5,12 +5,12 @@ from collections.abc import Collection
 import pulumi
 from pulumi.runtime import mocks, settings
 
-from talos_stacks.deployed.admin_credentials import admin_candidates
-from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.engine.invocation import invocations, is_partial_update, option_values
 from talos_stacks.findings import join_names
-from talos_stacks.program_report import ProgramReport, is_report_requested, send
-from talos_stacks.pulumi_cli.invocation import invocations, is_partial_update, option_values
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.pending import PendingChanges
+from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology import Node
 
 from ..inputs.plan import Plan
@@ -26,8 +26,8 @@ async def with_drift(
     """
     if not (state.kubeconfig and _is_part_of_update()):
         return state
-    from talos_stacks.deployed.catch_up import find_drift  # these are slow to import
-    from talos_stacks.deployed.found_work import found_work
+    from talos_stacks.lifecycle.updates.catch_up import find_drift  # these are slow to import
+    from talos_stacks.lifecycle.updates.found_work import found_work
 
     def config_of(node: Node) -> str:
         final = plan.final_config(node)

@@ -7,13 +7,14 @@ from dataclasses import replace
 import pulumi
 
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.deployed.admin_credentials import admin_candidates
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health import etcd
-from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.conditions import in_maintenance
+from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 

@@ -18,11 +18,11 @@ async def open_gateway_ports(plan: Plan) -> None:
         return
     if not plan.topology.platform.gateway_addresses:
         return
-    from talos_stacks.pulumi_cli.engine import Engine  # these are slow to import
-    from talos_stacks.pulumi_cli.ports.gateway import PortForwardError
-    from talos_stacks.pulumi_cli.ports.port_forwards import gateway_type
-    from talos_stacks.pulumi_cli.ports.port_keeper import PortKeeper
-    from talos_stacks.pulumi_cli.stack import PulumiError
+    from talos_stacks.engine.engine import Engine  # these are slow to import
+    from talos_stacks.engine.ports.gateway import PortForwardError
+    from talos_stacks.engine.ports.port_forwards import gateway_type
+    from talos_stacks.engine.ports.port_keeper import PortKeeper
+    from talos_stacks.engine.stack import PulumiError
 
     gateway = gateway_type(plan.topology)
     if gateway is None:

@@ -3,8 +3,9 @@
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.report import ProgramReport, send
 
 from ..rollout.context import log_progress, resolve_credentials
 from .checks import CheckedChange

@@ -11,14 +11,14 @@ import pulumi
 
 from talos_stacks.clients.talos import address_map, https
 from talos_stacks.clients.talos.tls import API_SERVER_NAME, demands_certificate
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.node.routes import talos_servers
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.authority import is_issued_by
+from talos_stacks.migration.validation import find_conflicts
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
-from talos_stacks.validation import find_conflicts
 
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder

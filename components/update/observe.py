@@ -9,18 +9,19 @@ from typing import TypeVar
 import pulumi
 
 from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
-from talos_stacks.deployed.admin_credentials import admin_candidates
-from talos_stacks.deployed.kept_behavior import with_kept_behavior
-from talos_stacks.deployed.secrets import DeployedSecrets
-from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.core import tokens
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.version_changes.conditions import DEFAULT_TIME_SERVER, uses_dhcp
 from talos_stacks.machineconfig.version_changes.table import TIME_SERVER_NTS, VERSION_CHANGES
 from talos_stacks.machinery import ConfigError, generate_configuration
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.kept_behavior import with_kept_behavior
+from talos_stacks.state.machine_secrets import DeployedSecrets
 
 from ..changes.breaking_changes import find_breakages
 from ..changes.change import StackChange

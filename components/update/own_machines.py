@@ -15,18 +15,19 @@ from urllib.parse import urlsplit
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.deployed.admin_credentials import admin_candidates
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.trees import walk
+from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node_removal.spec import MACHINE, MACHINE_URN
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START
-from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_cli.invocation import is_partial_update
-from talos_stacks.pulumi_state import StateIndex, StateResource, reveal, tokens, urn_name, urn_type
-from talos_stacks.pulumi_state.inputs import DEFAULTS
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
+from talos_stacks.state import StateIndex, StateResource, reveal, urn_name, urn_type
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.inputs import DEFAULTS
+from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.trees import walk
 
 from ..inputs.given_topology import GivenTopology
 from ..inputs.plan import validation_error

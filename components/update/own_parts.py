@@ -3,12 +3,13 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from talos_stacks.deployed.secrets import DeployedSecrets
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.machine_secrets import DeployedSecrets
 
 from ..images import BootImages
 from ..inputs.plan import Plan, validation_error

@@ -7,8 +7,8 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.program_topology import stored_topology
+from talos_stacks.state import StateIndex
+from talos_stacks.state.program_topology import stored_topology
 
 from ..inputs.cluster_args import ClusterArgs
 from ..inputs.plan import Plan, prepare, read_secrets_source

@@ -5,10 +5,11 @@ from collections.abc import Collection
 
 import pulumi
 
-from talos_stacks.pulumi_cli.invocation import option_values
-from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, is_targeted, replace_targets
-from talos_stacks.pulumi_cli.selection import Selection, current_selection
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine.invocation import option_values
+from talos_stacks.engine.replace_targets import is_replacement_requested, is_targeted, replace_targets
+from talos_stacks.engine.selection import Selection, current_selection
+from talos_stacks.state import StateIndex
 
 from ..changes.change import StackChange
 from ..changes.operations import ClusterUrns, Operation, child_urn, pending_operations

@@ -9,16 +9,17 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.deployed.admin_credentials import admin_candidates
+from talos_stacks.core import tokens
+from talos_stacks.engine.invocation import is_partial_update
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.machinery import Bundle
-from talos_stacks.program_report import ProgramReport, send
 from talos_stacks.project.program import is_standard_program
 from talos_stacks.project.release import installed_release
-from talos_stacks.pulumi_cli.invocation import is_partial_update
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import FINISHED
-from talos_stacks.pulumi_state.host_outage import HostOutage
-from talos_stacks.pulumi_state.vm_uuids import recorded_uuid
+from talos_stacks.state import StateIndex
+from talos_stacks.state.begun_update import FINISHED
+from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.report import ProgramReport, send
+from talos_stacks.state.vm_uuids import recorded_uuid
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 from ..runtime.registry import current_program
@@ -65,7 +66,7 @@ async def _digest(bundle: pulumi.Output[Bundle]) -> str:
 
 
 async def _is_settled(change: CheckedChange) -> bool:
-    from talos_stacks.deployed.settled import is_settled  # slow to import
+    from talos_stacks.lifecycle.updates.settled import is_settled  # slow to import
 
     topology, previous = change.plan.topology, change.previous
     state = StateIndex(previous.resources)

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 import pulumi
 
+from talos_stacks.engine.invocation import option_values
 from talos_stacks.findings import format_path
-from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_cli.invocation import option_values
+from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology.unknown_values import OutputKind, UnknownValues
 
 from ..runtime.messages import name_list

@@ -49,7 +49,7 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/talos-stacks
-          key: talos-stacks-${{ runner.os }}-${{ hashFiles('requirements.txt', 'talos_stacks/pulumi_cli/tools/*/go.sum', 'talos_stacks/simulator/tools/*/go.sum') }}
+          key: talos-stacks-${{ runner.os }}-${{ hashFiles('requirements.txt', 'talos_stacks/engine/tools/*/go.sum', 'talos_stacks/simulator/tools/*/go.sum') }}
       # The lab runs in a network namespace, which only root can create on this runner by default.
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       # Deploy the target branch on simulated machines, then apply the pull request to it.

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_state import DeployedCluster, StateIndex
+from talos_stacks.state import DeployedCluster, StateIndex
 
 
 def replacement_urns(

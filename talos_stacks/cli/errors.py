@@ -1,7 +1,7 @@
 """The error that commands report to the user."""
 
+from talos_stacks.core.console.entrypoint import describe_internal_error
 from talos_stacks.findings import FindingsError
-from talos_stacks.pulumi_cli.console.entrypoint import describe_internal_error
 
 NO_LAB_ON_WINDOWS = "the lab needs Linux or macOS; on Windows, use WSL 2. Real stacks do not need the lab."
 

@@ -14,13 +14,13 @@ from typing import Any, NoReturn
 from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, print_verbatim
+from talos_stacks.core.console.help_page import HelpParser, format_row, format_text
+from talos_stacks.core.console.hints import address_command, hints_for
+from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.masking import masked_streams
+from talos_stacks.core.organization import use_organization
+from talos_stacks.engine.flags import flag_names
 from talos_stacks.findings import nearest
-from talos_stacks.pulumi_cli.console.help_page import HelpParser, format_row, format_text
-from talos_stacks.pulumi_cli.console.hints import address_command, hints_for
-from talos_stacks.pulumi_cli.console.wrapping import wrap
-from talos_stacks.pulumi_cli.flags import flag_names
-from talos_stacks.pulumi_cli.organization import use_organization
-from talos_stacks.utilities.masking import masked_streams
 
 _SYNONYMS = {
     **dict.fromkeys(("apply", "deploy", "upgrade"), "up"),
@@ -162,7 +162,7 @@ def _select_stack(options: argparse.Namespace, selection: ExitStack) -> None:
     # These modules take longer to import than all that the list of commands or a usage error needs.
     from talos_stacks.cli.options import selected_organization, stack_for_hints
     from talos_stacks.cli.project_release import prepare_project
-    from talos_stacks.pulumi_cli.tools.checksums import use_project
+    from talos_stacks.engine.tools.checksums import use_project
 
     selection.enter_context(use_organization(selected_organization(options)))
     selection.enter_context(use_project(getattr(options, "project", None)))

@@ -10,6 +10,8 @@ from talos_stacks.cli.command_table import SUMMARIES, manual_section
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.core.organization import StackName
+from talos_stacks.engine.stack import project_name
 from talos_stacks.project import (
     default_stack,
     find_project,
@@ -19,8 +21,6 @@ from talos_stacks.project import (
     no_stack_file_message,
     stack_names,
 )
-from talos_stacks.pulumi_cli.organization import StackName
-from talos_stacks.pulumi_cli.stack import project_name
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
     from talos_stacks.cli.project.stackfile import StackFile

@@ -2,7 +2,7 @@
 
 import sys
 
-from talos_stacks.pulumi_cli.console import entrypoint
+from talos_stacks.core.console import entrypoint
 
 
 def main() -> int:

@@ -10,7 +10,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import TypeVar
 
-from talos_stacks.utilities import terminal_clock
+from talos_stacks.core import terminal_clock
 
 T = TypeVar("T")
 

@@ -13,11 +13,11 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
 
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.project import DATA, LOCK_FILE
 from talos_stacks.project.lock import ProjectLock, digest, file_history
-from talos_stacks.utilities import limits
 
 BUILT_IN_ROOT = DATA / "patches"
 DISABLED = ".disabled"

@@ -2,11 +2,11 @@
 
 from typing import Any
 
+from talos_stacks.core.masking import mask
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import Redacted
 from talos_stacks.machinery.yaml import emit
-from talos_stacks.utilities.masking import mask
 
 SIGNS = {"removed": "-", "changed": "~", "added": "+"}
 _MAX_VALUE_LENGTH = 240

@@ -10,13 +10,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.core.trees import map_strings
 from talos_stacks.findings import Finding, Location, join_names, secret_placeholder
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder, with_markers
 from talos_stacks.topology import Topology
 from talos_stacks.topology.manifests import SECRET_REFERENCE
-from talos_stacks.utilities.trees import map_strings
 
 UPDATE_COMMAND = "talos-stacks manifests update"
 # Existing files are recognized by this exact line, so it must not change.

@@ -10,9 +10,9 @@ from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from typing import Any
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import Document
-from talos_stacks.utilities.sharing import once_per_object
 
 DEFAULT_ACTION_KIND = "NetworkDefaultActionConfig"
 RULE_KIND = "NetworkRuleConfig"

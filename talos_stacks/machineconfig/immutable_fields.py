@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.disk_settings import is_selector_repair
@@ -18,7 +19,6 @@ from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Topology
-from talos_stacks.utilities.trees import is_within
 
 _IDENTITY = "nodes with different values cannot discover each other; it must not change in a running cluster"
 _DOMAIN = (

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.meaning import format_of, in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
@@ -21,11 +22,10 @@ from talos_stacks.machineconfig.impact_table import impact_of, impact_on_existin
 from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
+from talos_stacks.machinery.releases.talos_features import restarts_containerd_for_credentials, uses_documents
+from talos_stacks.machinery.releases.versions import Contract, ImageRef
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.compatibility import NEWEST_TALOS
-from talos_stacks.releases.talos_features import restarts_containerd_for_credentials, uses_documents
-from talos_stacks.releases.versions import Contract, ImageRef
-from talos_stacks.utilities.trees import is_within
 
 FORMAT = "the config's format"
 """What changes in a move from v1alpha1 fields to documents. Settings that only move have no other effect."""

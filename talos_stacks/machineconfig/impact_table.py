@@ -10,9 +10,9 @@ from enum import Enum
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery.fields import MAPPINGS_BY_KIND
+from talos_stacks.machinery.releases.talos_features import never_reboots_to_apply, registers_worker_taints
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.structure import DOCUMENTS
-from talos_stacks.releases.talos_features import never_reboots_to_apply, registers_worker_taints
-from talos_stacks.releases.versions import Contract
 
 
 class Impact(Enum):

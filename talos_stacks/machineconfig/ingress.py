@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.machineconfig.cilium.settings import (
     GENEVE_PORT,
     HEALTH_PORT,
@@ -18,7 +19,6 @@ from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.network import ClusterNetwork, CniPorts
 from talos_stacks.topology.settings import Firewall
 from talos_stacks.topology.workload_ports import port_range, resolve_names
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 CNI_CHANGE = "cni-change"
 FLANNEL_PORT = 4789

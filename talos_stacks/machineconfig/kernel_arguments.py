@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS, USE_UKI_
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.releases.talos_features import uses_uki_cmdline
+from talos_stacks.machinery.releases.talos_features import uses_uki_cmdline
 from talos_stacks.topology import Node, Topology
 
 ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"

@@ -8,13 +8,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from talos_stacks.machineconfig.embedded_yaml import holds_yaml
-from talos_stacks.machineconfig.kubernetes_secrets import DATA_KEYS, listed_objects
-from talos_stacks.machineconfig.redaction import NAMES_A_KEY
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.yaml.entries import Entry, parse_entries
-from talos_stacks.machinery.yaml.load import PLAIN, MappingNode
-from talos_stacks.utilities.secret_patterns import (
+from talos_stacks.core.secret_patterns import (
     SWITCHES,
     is_clearly_public,
     is_referring_name,
@@ -23,6 +17,12 @@ from talos_stacks.utilities.secret_patterns import (
     manifest_may_have_secret,
     value_may_be_secret,
 )
+from talos_stacks.machineconfig.embedded_yaml import holds_yaml
+from talos_stacks.machineconfig.kubernetes_secrets import DATA_KEYS, listed_objects
+from talos_stacks.machineconfig.redaction import NAMES_A_KEY
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.entries import Entry, parse_entries
+from talos_stacks.machinery.yaml.load import PLAIN, MappingNode
 
 _BUILT_IN_KINDS = """APIService ClusterRole ClusterRoleBinding ConfigMap CronJob CSIDriver DaemonSet Deployment
     Endpoints EndpointSlice HorizontalPodAutoscaler Ingress IngressClass Job Lease LimitRange

@@ -3,13 +3,13 @@
 import os
 from collections.abc import Sequence
 
-from talos_stacks.internal_variables import REVERT_EDITS
+from talos_stacks.core.internal_variables import REVERT_EDITS
+from talos_stacks.core.trees import is_within
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.paths import ConfigPath, Documents, without_indexes
-from talos_stacks.utilities.trees import is_within
 
 _PATH_DEPTH = 3
 

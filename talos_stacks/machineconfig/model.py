@@ -4,8 +4,8 @@ import os
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
+from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.findings import Finding
-from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
@@ -12,7 +13,6 @@ from talos_stacks.machineconfig.link_settings import INTERFACES
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.settings import Rollout
-from talos_stacks.utilities.trees import is_within
 
 NETWORK_KINDS = frozenset(
     (

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Any
 
+from talos_stacks.core.masking import is_secret_name
+from talos_stacks.core.trees import children, is_within, walk
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machinery import Configuration
@@ -28,8 +30,6 @@ from talos_stacks.machinery.fields import (
 )
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
 from talos_stacks.machinery.values import get
-from talos_stacks.utilities.masking import is_secret_name
-from talos_stacks.utilities.trees import children, is_within, walk
 
 MAIN = "v1alpha1"
 """The title of the main document, which has no kind."""

@@ -14,10 +14,10 @@ from talos_stacks.findings import Finding, Path, secret_placeholder
 from talos_stacks.machineconfig.embedded_yaml import fill_yaml, properties_of, quoted
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_secrets
+from talos_stacks.machinery.releases.talos_features import FAST_SECRETS_CONTRACT
 from talos_stacks.machinery.secrets import KEY_PAIR_NAMES, STRING_PATHS, encode_pem
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, ListOf, MapOf, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode, compose
-from talos_stacks.releases.talos_features import FAST_SECRETS_CONTRACT
 
 _PREFIX = "s3cr3t7x"
 _PLACEHOLDER = re.compile(rf"{_PREFIX}((?:[0-9a-f]{{2}})+)(?:zz)?[LS]([0-9])")

@@ -16,6 +16,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
+from talos_stacks.core.masking import contains_secret
+from talos_stacks.core.secret_patterns import SWITCHES, is_clearly_public, is_sensitive_name, may_have_secret
 from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import child_type_of, has_marker, with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
@@ -23,8 +25,6 @@ from talos_stacks.machinery.fields import ANY
 from talos_stacks.machinery.scalars import KINDS
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
-from talos_stacks.utilities.masking import contains_secret
-from talos_stacks.utilities.secret_patterns import SWITCHES, is_clearly_public, is_sensitive_name, may_have_secret
 
 MACHINE_SECRET_PATHS: dict[tuple[str, ...], str] = {
     ("machine", "token"): "trustdinfo.token",

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Location, merge_by_node, secret_placeholder
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.layers import MANIFESTS, has_import_name, layer_folders
@@ -18,7 +19,6 @@ from talos_stacks.machineconfig.templates.environment import TemplateRenderError
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError, output_too_large
 from talos_stacks.machineconfig.total_size import TotalSize
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities import limits
 
 _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
 """A config key that needs no quotes in a shell or in the stack file."""

@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.version_changes.conditions import NAMESERVERS
-from talos_stacks.releases.talos_features import has_resolver_document
+from talos_stacks.machinery.releases.talos_features import has_resolver_document
 from talos_stacks.topology import Node, Topology
 
 _KIND = "ResolverConfig"

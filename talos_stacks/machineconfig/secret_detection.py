@@ -7,12 +7,12 @@ import base64
 from collections.abc import Iterator
 from contextlib import suppress
 
+from talos_stacks.core.secret_patterns import assigns_secret, has_secret_format, has_secret_line, is_public_entry
 from talos_stacks.machineconfig.documents import PatchDocument, parse
 from talos_stacks.machineconfig.placeholder import has_placeholder, is_manifest_path, markers_in
 from talos_stacks.machineconfig.redaction import is_machine_secret, is_named_secret
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry
-from talos_stacks.utilities.secret_patterns import assigns_secret, has_secret_format, has_secret_line, is_public_entry
 
 _VARIABLES = ("env", "variables")
 """The keys of environment variable maps."""

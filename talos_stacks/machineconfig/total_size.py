@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
 
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig.charts import chart_path
 from talos_stacks.machineconfig.layers import MANIFESTS, layer_folders
@@ -12,7 +13,6 @@ from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH
 from talos_stacks.topology import Topology
-from talos_stacks.utilities import limits
 
 _LISTED_FILES = 3
 _HINT = "remove files or make them smaller, and install large manifests after the cluster is up"

@@ -4,12 +4,12 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from talos_stacks.core import limits
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.limits import MAX_TEMPLATE_LENGTH
 from talos_stacks.topology import Topology
-from talos_stacks.utilities import limits
 
 _MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
 _READS_ANY_KEY = re.compile(

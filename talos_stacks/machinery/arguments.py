@@ -1,7 +1,7 @@
 """Command-line arguments that Talos manages. A component does not start if extraArgs overrides one of them."""
 
+from talos_stacks.machinery.releases.talos_features import manages_etcd_feature_gates
 from talos_stacks.machinery.structure import Release
-from talos_stacks.releases.talos_features import manages_etcd_feature_gates
 
 _KUBECONFIGS = frozenset({"authentication-kubeconfig", "authorization-kubeconfig"})
 MANAGED_ARGUMENTS = {

@@ -16,10 +16,7 @@ from talos_stacks.machinery.base_multidoc import (
 )
 from talos_stacks.machinery.contract import Contract
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, document
-from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
-from talos_stacks.machinery.structure import V1ALPHA1
-from talos_stacks.machinery.urls import parse_go_url
-from talos_stacks.releases.talos_features import (
+from talos_stacks.machinery.releases.talos_features import (
     adds_endpoint_san,
     always_uses_rbac,
     ignores_pod_security_policy,
@@ -28,6 +25,9 @@ from talos_stacks.releases.talos_features import (
     uses_hostname_document,
     uses_uki_cmdline,
 )
+from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
+from talos_stacks.machinery.structure import V1ALPHA1
+from talos_stacks.machinery.urls import parse_go_url
 
 INSTALLER = "ghcr.io/siderolabs/installer:v1.13.0"
 _DISK = "/dev/sda"

@@ -4,8 +4,8 @@ import re
 from functools import lru_cache
 
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.releases.compatibility import LIBRARIES, NEWEST_TALOS, OLDEST_GENERATOR
-from talos_stacks.releases.versions import Contract, Release
+from talos_stacks.machinery.releases.compatibility import LIBRARIES, NEWEST_TALOS, OLDEST_GENERATOR
+from talos_stacks.machinery.releases.versions import Contract, Release
 
 
 @lru_cache(maxsize=64)

@@ -11,6 +11,12 @@ from typing import Any
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.releases.talos_features import (
+    accepts_argument_lists,
+    allows_aliased_text,
+    rejects_merge_keys,
+    rejects_null_items,
+)
 from talos_stacks.machinery.strictness import (
     expected_by_release,
 )
@@ -28,12 +34,6 @@ from talos_stacks.machinery.yaml.load import (
     line,
     map_of,
     text_of,
-)
-from talos_stacks.releases.talos_features import (
-    accepts_argument_lists,
-    allows_aliased_text,
-    rejects_merge_keys,
-    rejects_null_items,
 )
 
 UNSET: Any = None

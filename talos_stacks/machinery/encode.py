@@ -3,10 +3,10 @@
 from collections.abc import Callable
 from typing import Any
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.machinery.structure import ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.emit import Argument
 from talos_stacks.machinery.yaml.key_order import in_go_order, with_sorted_keys
-from talos_stacks.utilities.sharing import once_per_object
 
 
 def encode(kind: Struct, value: dict[str, Any], release: Release) -> dict[str, Any]:

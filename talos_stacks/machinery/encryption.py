@@ -6,10 +6,10 @@ from typing import Any
 from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.documents import Document, document
 from talos_stacks.machinery.fields import SECRETBOX_KEY
+from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
 from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import encrypts_in_steps
 
 ENCRYPTION_KIND = "KubeEtcdEncryptionConfig"
 IDENTITY = "identity"

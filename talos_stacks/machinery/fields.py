@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from typing import Any
 
+from talos_stacks.core.trees import values_under
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, Merge, MovedField
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.values import deep_copy
-from talos_stacks.utilities.trees import values_under
 
 Path = tuple[str, ...]
 IndexedPath = tuple[str | int, ...]

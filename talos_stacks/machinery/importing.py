@@ -8,6 +8,7 @@ from datetime import datetime
 from itertools import combinations
 from typing import Any
 
+from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.authority import ca_problems, is_same_ca, upcoming_expiry
 from talos_stacks.machinery.errors import ConfigError, YamlSyntaxError
@@ -22,7 +23,6 @@ from talos_stacks.machinery.secrets import (
     read_tree,
     secrets_document,
 )
-from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
 
 SECRETS_YAML_PATHS: Mapping[str, str] = {
     **{attribute: ".".join(path) for attribute, path in STRING_PATHS.items()},

@@ -11,12 +11,12 @@ values get the same result object.
 from copy import copy
 from typing import Any
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.strictness import can_merge
 from talos_stacks.machinery.structure import Field, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.urls import Url, parse_go_url
 from talos_stacks.machinery.values import deep_copy
-from talos_stacks.utilities.sharing import once_per_object
 
 
 def merge(kind: Struct, left: dict[str, Any], right: dict[str, Any], release: Release, path: str = "") -> None:

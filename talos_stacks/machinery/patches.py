@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import groupby
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.machinery import jsonpatch
 from talos_stacks.machinery.deletions import Deletion, delete, no_match_error, split_patch
 from talos_stacks.machinery.documents import (
@@ -20,11 +21,10 @@ from talos_stacks.machinery.documents import (
 from talos_stacks.machinery.errors import ConfigError, NoMatchError
 from talos_stacks.machinery.merge import merge_shared
 from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.releases.talos_features import merges_sequentially
 from talos_stacks.machinery.structure import Release, Struct, is_named
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import Node, compose, value_of
-from talos_stacks.releases.talos_features import merges_sequentially
-from talos_stacks.utilities.sharing import once_per_object
 
 
 @dataclass(frozen=True)

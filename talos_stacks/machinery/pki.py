@@ -15,8 +15,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pem import PrivateKey, read_key, write_key
+from talos_stacks.machinery.releases.talos_features import uses_rsa_service_account_key
 from talos_stacks.machinery.secrets import Bundle, KeyPair
-from talos_stacks.releases.talos_features import uses_rsa_service_account_key
 
 SERVER_AUTH, CLIENT_AUTH = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
 CA_LIFETIME = timedelta(hours=87600)

@@ -11,6 +11,7 @@ from functools import cached_property, lru_cache
 from itertools import groupby
 from typing import Any
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.machinery.configuration import Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE, release_of
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, check_compatible, read_documents, v1alpha1_first
@@ -19,7 +20,6 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import compose
-from talos_stacks.utilities.sharing import once_per_object
 
 _DOCUMENT_START = re.compile(r"^---\n", re.MULTILINE)
 _SECTION_PARENT = re.compile(r"^(?=(?:machine|cluster):\n)", re.MULTILINE)

@@ -1,9 +1,13 @@
 """Differences in what Talos releases accept, caused by their different YAML decoders."""
 
+from talos_stacks.machinery.releases.talos_features import (
+    accepts_bare_zero_duration,
+    merges_addresses,
+    rejects_unquoted_dates,
+)
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.yaml.load import ScalarNode
 from talos_stacks.machinery.yaml.resolve import resolve_scalar
-from talos_stacks.releases.talos_features import accepts_bare_zero_duration, merges_addresses, rejects_unquoted_dates
 
 
 def can_merge(release: Release, kind: str) -> bool:

@@ -24,10 +24,10 @@ from talos_stacks.machinery.checks.problems import Problems
 from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.releases.compatibility import SUPPORT
+from talos_stacks.machinery.releases.talos_features import checks_kubernetes_version, uses_documents
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.compatibility import SUPPORT
-from talos_stacks.releases.talos_features import checks_kubernetes_version, uses_documents
-from talos_stacks.releases.versions import Contract
 
 _CHECK_MODULES = (volumes, storage, network, links, routing, system, host, containers, kubernetes, trust)
 _CHECKS = {kind: check for module in _CHECK_MODULES for kind, check in module.CHECKS.items()}

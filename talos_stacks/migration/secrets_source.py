@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml
@@ -13,7 +14,6 @@ from talos_stacks.migration.kubeadm import pki
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
-from talos_stacks.utilities import limits
 
 Locate = Callable[[str, str], Finding]
 """Makes a finding at the source's key from a message and a hint."""

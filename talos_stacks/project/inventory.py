@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from talos_stacks.utilities import limits
+from talos_stacks.core import limits
 
 Record: TypeAlias = Mapping[str, Any]
 """One machine, as `discover --output json` prints it."""

@@ -12,9 +12,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.project import LOCK_FILE
-from talos_stacks.utilities import limits
 
 HISTORY_FILE = Path(__file__).with_name("file_history.json")
 _KEYS = {

@@ -3,7 +3,7 @@
 import sys
 
 from talos_stacks.cli.errors import NO_LAB_ON_WINDOWS
-from talos_stacks.pulumi_cli.console import entrypoint
+from talos_stacks.core.console import entrypoint
 
 if sys.platform == "win32":
     sys.exit(NO_LAB_ON_WINDOWS)

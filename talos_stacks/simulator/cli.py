@@ -6,10 +6,10 @@ import sys
 from pathlib import Path
 
 from talos_stacks.cli.commands import lab, rehearse
+from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.engine.tools.checksums import use_project
 from talos_stacks.project import find_project, is_project, no_project_message
 from talos_stacks.project.release import installed_release
-from talos_stacks.pulumi_cli.console.wrapping import write_message
-from talos_stacks.pulumi_cli.tools.checksums import use_project
 from talos_stacks.simulator import settings
 from talos_stacks.simulator.commands import HANDLERS, USER_ERRORS
 from talos_stacks.simulator.errors import LabError

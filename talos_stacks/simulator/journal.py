@@ -8,9 +8,9 @@ from enum import StrEnum
 from pathlib import Path
 from typing import IO, TypedDict, Unpack, cast
 
+from talos_stacks.core.private_keys import REDACTED, redact_private_keys
+from talos_stacks.core.trees import map_strings
 from talos_stacks.simulator.clock import Clock
-from talos_stacks.utilities.private_keys import REDACTED, redact_private_keys
-from talos_stacks.utilities.trees import map_strings
 
 _MIN_SECRET_LENGTH = 8  # characters; anything shorter would match by chance
 

@@ -12,7 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.internal_variables import LAB_COPIES_VARIABLE, REHEARSAL_FOLDER
+from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE, REHEARSAL_FOLDER
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator import control
 from talos_stacks.simulator.settings import HOME, home

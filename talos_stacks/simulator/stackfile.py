@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.trees import walk
 from talos_stacks.lifecycle.inspection.recorded_machines import fingerprints
 from talos_stacks.project.inventory import InventoryError, Record, read_records
 from talos_stacks.simulator import bare_metal
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-from talos_stacks.utilities.trees import walk
 
 FACTORY = "https://factory.talos.dev"
 ETCD_PORTS = (2379, 2380)

@@ -4,8 +4,8 @@ import hashlib
 from collections.abc import Collection
 from typing import Literal, get_args
 
-from talos_stacks.releases.talos_features import uses_documents, uses_uki_cmdline
-from talos_stacks.releases.versions import Contract, read_contract
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_uki_cmdline
+from talos_stacks.machinery.releases.versions import Contract, read_contract
 
 PartName = Literal[
     "api-server-documents",

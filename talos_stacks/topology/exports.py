@@ -1,6 +1,6 @@
 """The public names of ``talos_stacks.topology``."""
 
-from talos_stacks.releases.versions import Contract, Version
+from talos_stacks.machinery.releases.versions import Contract, Version
 from talos_stacks.topology.disk import Disk
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.kubeadm import KubeadmNode

@@ -16,7 +16,7 @@ Preset = Literal["rook-ceph", "longhorn", "cloudnative-pg"]
 def _expression(raw: object, *, is_heartbeat: bool = False) -> str:
     if not isinstance(raw, str) or not raw.strip():
         reject("is not a CEL expression", "use a string, such as \"status.phase == 'Ready'\"")
-    from talos_stacks.utilities import cel
+    from talos_stacks.core import cel
 
     try:
         expression = cel.Expression(raw)

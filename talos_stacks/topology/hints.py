@@ -4,8 +4,8 @@ import re
 from collections.abc import Collection
 
 from talos_stacks.findings import Path
-from talos_stacks.releases.compatibility import SUPPORT
-from talos_stacks.releases.versions import read_version
+from talos_stacks.machinery.releases.compatibility import SUPPORT
+from talos_stacks.machinery.releases.versions import read_version
 
 _TALOS_ENDPOINT_HINT = (
     "remove it: the Talos API is reached at the control plane nodes' own addresses, because a VIP or load balancer "

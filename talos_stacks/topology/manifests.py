@@ -7,10 +7,10 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field
 
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import Path
 from talos_stacks.topology.model import Data, Exclusive, Model, reject
 from talos_stacks.topology.types import Flag, Name, Text, distinct, matching, text, typed
-from talos_stacks.utilities.trees import walk
 
 _VERSION = r"v?[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?"
 _DIGEST = r"sha256:[0-9a-f]{64}"

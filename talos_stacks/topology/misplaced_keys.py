@@ -4,12 +4,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import NOTHING, Finding, Path, format_path, join_names, nearest
 from talos_stacks.project import PROJECT
 from talos_stacks.topology.hints import current_name, key_hint, node_key_for
 from talos_stacks.topology.key_tree import ANY_INDEX, KeyTree
 from talos_stacks.topology.node_ranges import mapping
-from talos_stacks.utilities.trees import is_within
 
 WRONG_DEPTH = "is at the wrong depth"
 CONFIG: Path = ("config",)

@@ -5,11 +5,11 @@ from typing import Annotated
 
 from pydantic import AfterValidator
 
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.types import Interface, Text
 from talos_stacks.topology.unknown_values import OutputKind
-from talos_stacks.utilities.trees import walk
 
 _QUOTES = tuple("\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb")
 _FREE_TEXT = ("data", "reason")

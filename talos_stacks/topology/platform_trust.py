@@ -5,8 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.core import tokens
 from talos_stacks.findings import Finding, show
-from talos_stacks.pulumi_state import Resource, StateIndex, reveal, tokens
+from talos_stacks.state import Resource, StateIndex, reveal
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import Topology
 

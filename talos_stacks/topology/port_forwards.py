@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.findings import Finding, Path
 from talos_stacks.topology.topology import Topology
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 _TALOS_BASE, _KUBERNETES_BASE = 50000, 40000
 """The gateway port for the network's first address, for the Talos API and the Kubernetes API."""

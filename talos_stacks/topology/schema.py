@@ -13,6 +13,7 @@ from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
+from talos_stacks.core.trees import walk
 from talos_stacks.topology.introspection import topology_model
 from talos_stacks.topology.key_tree import EXTENDS
 from talos_stacks.topology.model import Model
@@ -21,7 +22,6 @@ from talos_stacks.topology.partial_schema import EXTENDS_SCHEMA, PARTIAL_CLUSTER
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.role import ROLES
-from talos_stacks.utilities.trees import walk
 
 CLUSTER_KEY, FOUNDATION_KEY = "talos-stacks:cluster", "talos-stacks:foundation"
 _NODE_ROLE = {"nodes": {"items": {"properties": {"role": {"enum": list(ROLES)}}}}}

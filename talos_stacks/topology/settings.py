@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal, get_args
 
 from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_validator
 
-from talos_stacks.releases.talos_features import encrypts_in_steps, uses_documents
+from talos_stacks.machinery.releases.talos_features import encrypts_in_steps, uses_documents
 from talos_stacks.topology.contract_raise import DefaultName, PartName
 from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.health_checks import HealthCheck, OrPresetName, WorkloadCheck

@@ -9,9 +9,11 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_validator
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import Finding, Path
-from talos_stacks.releases.compatibility import NEXT_TALOS
-from talos_stacks.releases.versions import Version
+from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode
 from talos_stacks.topology.link import Link
@@ -41,8 +43,6 @@ from talos_stacks.topology.talos_access import TALOS_ROLES
 from talos_stacks.topology.types import EndpointValue, Flag, Https, Name, OrFalse, Text
 from talos_stacks.topology.unknown_values import UnknownValues
 from talos_stacks.topology.zone_network import Site, Zone
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
-from talos_stacks.utilities.sharing import once_per_object
 
 _UNTESTED_SOAK = 300  # seconds
 

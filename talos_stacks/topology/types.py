@@ -12,14 +12,14 @@ from pydantic import GetCoreSchemaHandler, GetJsonSchemaHandler, PlainValidator,
 from pydantic_core import CoreSchema
 from pydantic_core.core_schema import no_info_before_validator_function, no_info_wrap_validator_function
 
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import show
-from talos_stacks.releases.versions import Contract, Version
+from talos_stacks.machinery.releases.versions import Contract, Version
 from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.unknown_values import OutputKind
 from talos_stacks.topology.versions import parse_contract, parse_version
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 T = TypeVar("T")
 LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"

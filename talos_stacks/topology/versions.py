@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from talos_stacks.releases.versions import Contract, Version, read_contract, read_version
+from talos_stacks.machinery.releases.versions import Contract, Version, read_contract, read_version
 from talos_stacks.topology.model import reject
 
 

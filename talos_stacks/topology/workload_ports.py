@@ -6,11 +6,11 @@ from typing import Annotated, Self
 
 from pydantic import AfterValidator, Field, PlainValidator, WithJsonSchema, model_validator
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.findings import join_names
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.types import AnyNetwork, OneOrMany, distinct
 from talos_stacks.topology.unknown_values import OutputKind
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 NODE_PORTS = "30000-32767"
 NAMED_PORTS: dict[str, tuple[int | str, ...]] = {

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 
-from talos_stacks.pulumi_cli.console.hints import CLIENTS
+from talos_stacks.core.console.hints import CLIENTS
 from tests.checkout import ROOT
 
 VALUE = "VALUE"

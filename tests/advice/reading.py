@@ -4,7 +4,7 @@ import re
 import shlex
 from collections.abc import Iterable
 
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.state import Resource, StateIndex
 
 
 def named_in(message: str, pattern: str) -> str:

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from talos_stacks.pulumi_cli.console.hints import STACK_COMMANDS
+from talos_stacks.core.console.hints import STACK_COMMANDS
 from tests.advice.collection import VALUE, Text, strings_in
 from tests.checkout import ROOT
 
@@ -16,10 +16,10 @@ BARE_COMMAND = re.compile(rf"(?<!-- )talos-stacks (?:{'|'.join(STACK_COMMANDS)}|
 NOT_ADVICE = {
     "talos_stacks/cli/commands/new/__init__.py": "The stack is new, so it has no lab, and each step names it",
     "talos_stacks/cli/deployed/replacements.py": "The message of an update in the stack's history",
-    "talos_stacks/deployed/vm_identity.py": "Every caller puts the command in backticks",
-    "talos_stacks/pulumi_cli/console/plain_hints.py": "The patterns that find a command",
-    "talos_stacks/pulumi_cli/saved_plans/plans.py": "The name and the help of a parser",
-    "talos_stacks/pulumi_cli/recovery/recover.py": "The name and the help of a parser",
+    "talos_stacks/platforms/proxmox/vm_identity.py": "Every caller puts the command in backticks",
+    "talos_stacks/engine/plain_hints.py": "The patterns that find a command",
+    "talos_stacks/engine/saved_plans/plans.py": "The name and the help of a parser",
+    "talos_stacks/engine/recovery/recover.py": "The name and the help of a parser",
     "talos_stacks/simulator/lab/prefix.py": "The way into the lab itself",
     "talos_stacks/topology/hints.py": "A mention without its arguments",
 }
@@ -29,12 +29,12 @@ RAW_OUTPUT = {
     "talos_stacks/cli/output/terminal.py": "Data, which must stay as it is",
     "talos_stacks/clients/talos/proto/__main__.py": "A generator for developers",
     "talos_stacks/deprecated/modules.py": "The new name of a program",
-    "talos_stacks/lifecycle_provider/process.py": "The port of the plugin protocol",
+    "talos_stacks/engine/plugin/process.py": "The port of the plugin protocol",
     "talos_stacks/project/install_packages.py": "An error of pip",
-    "talos_stacks/pulumi_cli/command.py": "Help",
-    "talos_stacks/pulumi_cli/console/entrypoint.py": "Errors of the operating system, and internal ones",
-    "talos_stacks/pulumi_cli/language_host.py": "The port of the plugin protocol",
-    "talos_stacks/pulumi_cli/tools/build_progress.py": "The build of a tool",
+    "talos_stacks/engine/command.py": "Help",
+    "talos_stacks/core/console/entrypoint.py": "Errors of the operating system, and internal ones",
+    "talos_stacks/engine/language_host.py": "The port of the plugin protocol",
+    "talos_stacks/engine/tools/build_progress.py": "The build of a tool",
 }
 """The files that write variable text directly to a stream, and what that is. It never has a command."""
 

@@ -7,9 +7,9 @@ import pytest
 
 from talos_stacks.cli.commands.recover.running_cluster import read_secrets
 from talos_stacks.cli.errors import CliError
+from talos_stacks.core.machine_identity import Roster
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.machine_identity import Roster
-from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.topology import load
 from tests.advice.following import follow, option_in, own_command

@@ -6,11 +6,11 @@ from talos_stacks.components.rollout.reverted_nodes import reject_reverted_nodes
 
 from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.cluster import wait_to_join
-from talos_stacks.health.etcd import wait_for_quorum_check
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.quorum import MemberOperation
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.cluster import wait_to_join
+from talos_stacks.lifecycle.health.etcd import wait_for_quorum_check
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.quorum import MemberOperation
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.talos_upgrade.rollback import roll_back
 from talos_stacks.topology import KubeadmNode

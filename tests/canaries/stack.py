@@ -26,13 +26,13 @@ from talos_stacks.cli.deployed import backend, running_configs, stack_state
 from talos_stacks.cli.main import main
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.cli.output.html_report.changes import grouped
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.program_report import report_file
-from talos_stacks.pulumi_cli.preview import _parse_step
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import StateIndex, is_secret
+from talos_stacks.core import masking
+from talos_stacks.engine.preview import _parse_step
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode
-from talos_stacks.utilities import masking
+from talos_stacks.state import StateIndex, is_secret
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.report import report_file
 from tests.checkout import ROOT
 from tests.components.mocked import RecordingMonitor, run_program, standard_program
 from tests.components.platforms.engine import _call_hook

@@ -13,7 +13,7 @@ import pytest
 
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.redaction import as_talos_writes
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.versions import parse_tag
 from tests.canaries.fields import fields_of
 from tests.canaries.stack import NODE, Stack, run
 from tests.leak_search import with_decodings

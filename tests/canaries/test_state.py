@@ -14,10 +14,10 @@ from talos_stacks.components.stack import assemble
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import TARGETS
+from talos_stacks.core import tokens
+from talos_stacks.core.trees import walk
 from talos_stacks.simulator.fake_providers.values import Secret, encode
-from talos_stacks.utilities.trees import walk
+from talos_stacks.state.begun_update import TARGETS
 from tests.canaries.stack import ENCRYPTED, StateMonitor, Update, unencrypted
 from tests.checkout import ROOT
 from tests.components import scaleway

@@ -18,7 +18,7 @@ import pyrage
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.shims import write_script
+from talos_stacks.engine.shims import write_script
 from talos_stacks.simulator import control
 from talos_stacks.simulator.bare_metal import hardware_for_node
 from talos_stacks.simulator.lab import lifecycle, project
@@ -84,7 +84,7 @@ class Site:
             lifecycle.add_guests(self.lab.run, stacks[0], guests, print)
         for spare in self._spares:
             self.stack_path(spare.name).unlink()
-        provider = [*_PYTHON, "-m", "talos_stacks.lifecycle_provider"]
+        provider = [*_PYTHON, "-m", "talos_stacks.engine.plugin"]
         write_script(self.lab.run.bin / "pulumi-resource-talos-lifecycle", provider)
         with ThreadPoolExecutor() as pool:
             list(pool.map(self._deploy_cluster, self._clusters))

@@ -5,8 +5,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.releases.talos_features import uses_documents
-from talos_stacks.releases.versions import read_contract
+from talos_stacks.machinery.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.versions import read_contract
 from tests.chaos.workload import assert_cluster_works
 from tests.e2e.support.killing import background_up, kill_engine_when, lock_holder, recover, up_log
 from tests.e2e.support.kubernetes_api import node_leftovers

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from talos_stacks.releases.compatibility import NEWEST_TALOS, SUPPORT
-from talos_stacks.releases.versions import read_version
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, SUPPORT
+from talos_stacks.machinery.releases.versions import read_version
 from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
 from tests.documents import document

@@ -24,10 +24,9 @@ from talos_stacks.cli.commands.preview.json_format import plan_json
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.deployed.catch_up import catch_up
-from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
-from talos_stacks.deployed.update_record import UpdateRecord
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.core import tokens
+from talos_stacks.engine.plugin import refresh
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
@@ -35,15 +34,17 @@ from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
-from talos_stacks.lifecycle_provider import refresh
+from talos_stacks.lifecycle.updates.catch_up import catch_up
+from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machinery import Bundle, client_certificate, generate_configuration
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, begun_output, finished_output
 from talos_stacks.simulator.fake_providers.talos.configuration_apply import ConfigurationApply
+from talos_stacks.state import StateIndex
+from talos_stacks.state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, begun_output, finished_output
+from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.topology import Node
 from tests.chaos.workload import assert_no_node_is_cut_off, wait_for_daemon_set
 from tests.e2e.support.kubernetes_api import leftovers_on

@@ -8,8 +8,8 @@ from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machinery import Bundle
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node
 from tests.cli.states import deployed_state
 

@@ -2,11 +2,11 @@
 
 from functools import cache
 
+from talos_stacks.core import tokens
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
-from talos_stacks.pulumi_state import tokens
 from tests.cli.destroy.support import write_stack
 from tests.cli.states import exported
-from tests.deployed.entries import membership, resource
+from tests.state.entries import membership, resource
 from tests.versions import DEFAULT
 
 

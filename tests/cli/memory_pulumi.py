@@ -13,13 +13,13 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from talos_stacks.internal_variables import INPUTS_REPORT
-from talos_stacks.program_report import ProgramReport, send
-from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import tokens
-from tests.pulumi_cli.lock_holders import UNUSED_PID, lock_of
-from tests.pulumi_state.replacement import entry
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import INPUTS_REPORT
+from talos_stacks.engine.launcher import Launch
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.state.report import ProgramReport, send
+from tests.engine.lock_holders import UNUSED_PID, lock_of
+from tests.state.replacement import entry
 
 ROOT = entry(tokens.STACK, name="own-trial")
 MISSING = "error: no stack named 'trial' found"
@@ -226,5 +226,5 @@ def memory_pulumi(folder: Path, monkeypatch) -> MemoryPulumi:
     monkeypatch.setattr(Launch, "capture", lambda *arguments, **options: pulumi.capture(*arguments, **options))
     monkeypatch.setattr(Launch, "started", lambda launch, **_: pulumi.started(launch))
     monkeypatch.setattr(Launch, "run", lambda launch: pulumi.capture(launch).returncode)
-    monkeypatch.setattr("talos_stacks.pulumi_cli.stack.prepare_downloads", lambda *_: {})
+    monkeypatch.setattr("talos_stacks.engine.stack.prepare_downloads", lambda *_: {})
     return pulumi

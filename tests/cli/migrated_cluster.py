@@ -9,8 +9,8 @@ import pytest
 from talos_stacks.cli.commands.kubeadm import finish
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos.models import EtcdMember
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.members import NodeView
+from talos_stacks.lifecycle.health.members import NodeView
+from talos_stacks.state.deployed import DeployedState
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import deployed_state, with_configs
 from tests.clients.kubernetes.store import Store

@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.secrets import DeployedSecrets
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.machinery import Bundle, KeyPair
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
+from talos_stacks.state.machine_secrets import DeployedSecrets
 
 SIGNATURE = "4dabf18193072939515e22adb298388d"
 

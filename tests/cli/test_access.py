@@ -16,8 +16,8 @@ from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.main import main
 from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.machinery import Bundle, generate_secrets
+from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import load
 from tests.advice.following import option_in
 from tests.checkout import ROOT

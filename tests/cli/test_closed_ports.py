@@ -12,15 +12,15 @@ import yaml
 from talos_stacks.cli.commands import doctor
 from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import AppliedConfig
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.restore import prove_quorum_loss
 from talos_stacks.machinery import client_certificate, talosconfig
+from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import load
 from tests.cli.states import deployed_state
-from tests.pulumi_cli.ports.gateways import ALL_PORTS, WORKER, Cloud
+from tests.engine.ports.gateways import ALL_PORTS, WORKER, Cloud
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import example_topology
 

@@ -18,22 +18,23 @@ from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.commands.up import planning
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients import scaleway
-from talos_stacks.deployed import destroy_checks
-from talos_stacks.program_report import report_file
-from talos_stacks.pulumi_cli import command, update_preview
-from talos_stacks.pulumi_cli.ports import port_access
-from talos_stacks.pulumi_cli.preview import PreviewStep, PulumiPreview
-from talos_stacks.pulumi_cli.provider_credentials import credentials, platform_access
-from talos_stacks.pulumi_cli.provider_credentials.credential_hints import credential_hints
-from talos_stacks.pulumi_cli.recovery import openstack_orphans, recover
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_state import StateIndex, reveal, tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine import command, update_preview
+from talos_stacks.engine.destroy import checks
+from talos_stacks.engine.ports import port_access
+from talos_stacks.engine.preview import PreviewStep, PulumiPreview
+from talos_stacks.engine.provider_credentials import credentials, platform_access
+from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
+from talos_stacks.engine.recovery import openstack_orphans, recover
+from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.simulator.cloud import proxmox
 from talos_stacks.simulator.cloud.openstack import api as keystone
 from talos_stacks.simulator.fake_providers.proxmoxve import site
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.store import REVOKED_CREDENTIALS
 from talos_stacks.simulator.machine.http import Request
+from talos_stacks.state import StateIndex, reveal
+from talos_stacks.state.report import report_file
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import KINDS, SECRETS, Site
@@ -349,7 +350,7 @@ def test_orphan_stays_pending_until_a_credential_can_delete_it(scene, monkeypatc
     machine = next(item for item in scene.resources if item["type"] in tokens.MACHINES)
     scene.pending = [{"type": "creating", "resource": machine}]
     delete = Mock(return_value="deleted")
-    monkeypatch.setattr(f"talos_stacks.pulumi_cli.recovery.{scene.kind}_orphans.delete_orphan", delete)
+    monkeypatch.setattr(f"talos_stacks.engine.recovery.{scene.kind}_orphans.delete_orphan", delete)
     with pytest.raises(PulumiError, match=scene.name):
         recover.recover(STACK, force=True)
     assert scene.pending and not delete.called
@@ -363,7 +364,7 @@ def test_orphan_stays_pending_while_the_platform_does_not_answer(scene, monkeypa
     scene.pending = [{"type": "creating", "resource": machine}]
     scene.restrict = lambda *_: httpx.Response(503, json={})
     monkeypatch.setattr(
-        f"talos_stacks.pulumi_cli.recovery.{scene.kind}_orphans.delete_orphan", Mock(return_value="it stays")
+        f"talos_stacks.engine.recovery.{scene.kind}_orphans.delete_orphan", Mock(return_value="it stays")
     )
     with pytest.raises(PulumiError, match="recover --stack lab --leave-orphans"):
         recover.recover(STACK, force=True)
@@ -443,4 +444,4 @@ def test_destroy_does_not_log_in_for_every_provider_of_the_user(scene, reason):
 def test_plain_destroy_checks_a_provider_that_the_program_has_passed(scene):
     resources = with_users_provider(scene)
     with pytest.raises(PulumiError, match="credential of the provider own is wrong"):
-        destroy_checks.require_removable(STACK, None, StateIndex(resources), warn=print)
+        checks.require_removable(STACK, None, StateIndex(resources), warn=print)

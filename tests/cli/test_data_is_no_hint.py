@@ -8,12 +8,12 @@ import pytest
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.update.report import diff_lines
 from talos_stacks.cli.output.terminal import print_json
+from talos_stacks.core.console.hints import hints_for
+from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.internal_variables import LAB_PREFIX
 from talos_stacks.findings import show
-from talos_stacks.internal_variables import LAB_PREFIX
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, format_value_change
-from talos_stacks.pulumi_cli.console.hints import hints_for
-from talos_stacks.pulumi_cli.console.wrapping import wrap
 
 TEXT = "run `talos-stacks status` first"
 ADDRESSED = "run `in-lab talos-stacks status --stack prod` first"

@@ -6,11 +6,11 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands import destroy
-from talos_stacks.internal_variables import DEPLOYED_ROSTER
-from talos_stacks.machine_identity import MachineIdentity, Roster
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import DEPLOYED_ROSTER
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from tests.cli.memory_pulumi import memory_pulumi
-from tests.deployed.entries import configured, membership, resource
+from tests.state.entries import configured, membership, resource
 
 IMPORTED_SECRETS = resource(tokens.SECRETS, "machine-secrets", importID="secrets.yaml")
 

@@ -18,14 +18,14 @@ from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, ch
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
-from talos_stacks.pulumi_cli.shims import write_script
-from talos_stacks.pulumi_cli.tools import PULUMI
+from talos_stacks.engine.shims import write_script
+from talos_stacks.engine.tools import PULUMI
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.small import small_cluster
+from tests.engine.scripts import script
 from tests.network import mock_http
-from tests.pulumi_cli.scripts import script
 
 pytestmark = pytest.mark.slow
 

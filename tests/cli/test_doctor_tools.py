@@ -3,8 +3,8 @@
 import pytest
 
 from talos_stacks.cli.commands.doctor.machine import check_language_host, check_pulumi
-from talos_stacks.pulumi_cli.tools import PULUMI, cache_folder
-from tests.pulumi_cli.scripts import script
+from talos_stacks.engine.tools import PULUMI, cache_folder
+from tests.engine.scripts import script
 
 
 @pytest.fixture(autouse=True)

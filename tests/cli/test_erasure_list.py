@@ -11,14 +11,14 @@ from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import fingerprint
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import Page, html
-from talos_stacks.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.engine.erasure.erasures import Erasure
+from talos_stacks.engine.saved_plans.plans import pulumi_command
+from talos_stacks.engine.stack import PulumiError
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
-from talos_stacks.pulumi_cli.erasure.erasures import Erasure
-from talos_stacks.pulumi_cli.saved_plans.plans import pulumi_command
-from talos_stacks.pulumi_cli.stack import PulumiError
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.state.report.machines import Disk, MachineChange, ReportedVm
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
 from tests.docs.outputs import assert_documented

@@ -7,8 +7,8 @@ import pytest
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.simulator.machine.etcd_client import EtcdError, to_base64
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services import status

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.up import preparation
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiError, PulumiStack
 from tests.e2e.support.small import small_cluster
 
 CLUSTER = small_cluster("bare-metal")

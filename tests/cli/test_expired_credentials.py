@@ -14,26 +14,27 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.clients.openstack import Cloud, CloudError
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError
-from talos_stacks.deployed.destroy_checks import require_access
-from talos_stacks.lifecycle_provider import plugin
-from talos_stacks.machinery import client_certificate, talosconfig
-from talos_stacks.machinery.authority import is_issued_by
-from talos_stacks.machinery.pki import generate_talos_ca
-from talos_stacks.platform_clients import ProxmoxLogin, ScalewayLogin, platform_client
-from talos_stacks.pulumi_cli.provider_credentials.credential_copies import (
+from talos_stacks.core import tokens
+from talos_stacks.engine.destroy.checks import require_access
+from talos_stacks.engine.plugin import plugin
+from talos_stacks.engine.provider_credentials.credential_copies import (
     StackCredentials,
     renewed_certificates,
     replaced_logins,
     with_inputs,
 )
-from talos_stacks.pulumi_cli.provider_credentials.credentials import find_outdated
-from talos_stacks.pulumi_cli.stack import PulumiError
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.engine.provider_credentials.credentials import find_outdated
+from talos_stacks.engine.stack import PulumiError
+from talos_stacks.machinery import client_certificate, talosconfig
+from talos_stacks.machinery.authority import is_issued_by
+from talos_stacks.machinery.pki import generate_talos_ca
+from talos_stacks.platforms.clients import ProxmoxLogin, ScalewayLogin, platform_client
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
 from tests.cli.states import exported, secret
-from tests.deployed.entries import membership, resource
 from tests.e2e.support.small import small_cluster
 from tests.network import mock_http
+from tests.state.entries import membership, resource
 
 LIFECYCLE = "pulumi:providers:talos-lifecycle"
 URL = "https://platform.example.net"

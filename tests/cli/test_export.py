@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import AppliedConfig
+from talos_stacks.state.deployed import AppliedConfig
 from tests.cli.states import deployed_state
 from tests.docs.outputs import assert_documented
 from tests.projects import files_added_by_git

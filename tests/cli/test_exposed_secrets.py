@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
+from talos_stacks.engine.passphrase import PASSPHRASE
 from talos_stacks.machinery import generate_secrets
-from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
 from talos_stacks.simulator.lab.passphrase import Passphrase
 
 pytestmark = pytest.mark.slow

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.internal_variables import LAB_PREFIX
+from talos_stacks.core.internal_variables import LAB_PREFIX
 from tests.documents import document
 
 

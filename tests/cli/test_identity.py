@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.cli.deployed import state
-from talos_stacks.health.conditions import API_RESPONDS, INSTALLED
-from talos_stacks.health.polling import wait
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, INSTALLED
+from talos_stacks.lifecycle.health.polling import wait
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
 from tests.cli.machines import Commands

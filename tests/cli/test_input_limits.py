@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from talos_stacks.core import limits
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.inventory import InventoryError, read_records
 from talos_stacks.topology.node_ranges import expand_nodes
-from talos_stacks.utilities import limits
 from tests.checkout import ROOT
 from tests.cli.support import Run
 

@@ -11,11 +11,11 @@ import yaml
 
 from talos_stacks.cli.commands.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
+from talos_stacks.core.trees import walk
 from talos_stacks.migration.kubeadm.encryption_steps import read_entries
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, Severity, preflight
 from talos_stacks.topology import load
-from talos_stacks.utilities.trees import walk
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.docs.outputs import assert_documented

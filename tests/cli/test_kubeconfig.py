@@ -9,7 +9,7 @@ import yaml
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.internal_variables import LAB_PREFIX
+from talos_stacks.core.internal_variables import LAB_PREFIX
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.clients import kubeconfig
 from tests.cli.states import deployed_state

@@ -17,11 +17,11 @@ from talos_stacks.cli.commands.login.credentials import IssuedCredentials
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.state import read as read_state
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.core import tokens
 from talos_stacks.machinery import client_certificate, kubeconfig
 from talos_stacks.migration.talos.files import machines_in
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state.report import ProgramReport
 from tests.checkout import ROOT
 from tests.cli.destroy.support import CLUSTER, write_stack
 from tests.cli.discover.support import NET, machine
@@ -35,7 +35,6 @@ from tests.cli.states import exported
 from tests.cli.updates import fake_updates, step
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site
-from tests.deployed.entries import membership, resource
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node.data_disks import with_second_disk
 from tests.machineconfig.stacks import write
@@ -46,6 +45,7 @@ from tests.migration.talos.sources import write_source
 from tests.network import mock_http
 from tests.pipelines.gitlab import commit, git
 from tests.pipelines.pull_request import propose
+from tests.state.entries import membership, resource
 from tests.terminal import layout_problems, on_terminal, plain
 from tests.topology.stacks import CLUSTER_KEY
 from tests.versions import DEFAULT

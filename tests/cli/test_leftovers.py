@@ -9,8 +9,8 @@ from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import kubernetes
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.core import tokens
+from talos_stacks.state.host_outage import HostOutage
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow

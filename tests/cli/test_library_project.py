@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.project import projectfile
+from talos_stacks.engine.stack import project_name
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.project import is_project
-from talos_stacks.pulumi_cli.stack import project_name
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
 from tests.checkout import ROOT
 from tests.cli.states import exported, secret
 from tests.docs.outputs import assert_documented

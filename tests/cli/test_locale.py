@@ -16,7 +16,7 @@ LOCALES = {
 COMMAND = """
 import pathlib, subprocess, sys
 from talos_stacks.cli.output import terminal
-from talos_stacks.pulumi_cli.console import entrypoint
+from talos_stacks.core.console import entrypoint
 
 def command():
     text = pathlib.Path("input").read_text()

@@ -98,7 +98,7 @@ def test_command_used_in_pulumis_meaning_is_corrected(typed: str, meant: str, ru
 
 def test_help_of_the_pulumi_alias_lists_its_own_commands_and_pulumis() -> None:
     result = subprocess.run(
-        [sys.executable, "-m", "talos_stacks.pulumi_cli", "--help"], capture_output=True, text=True, check=True
+        [sys.executable, "-m", "talos_stacks.engine", "--help"], capture_output=True, text=True, check=True
     )
     assert {"plan", "apply", "recover", "refresh"} <= set(re.findall(r"^  (\w+)  ", result.stdout, re.M))
 

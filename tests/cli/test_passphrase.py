@@ -10,7 +10,7 @@ import pytest
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.pulumi_cli.passphrase import PASSPHRASE, ask_for_passphrase
+from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase
 from talos_stacks.simulator.lab.passphrase import Passphrase
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import Keyboard

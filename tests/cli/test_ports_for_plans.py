@@ -13,20 +13,20 @@ from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.internal_variables import OPEN_PORTS
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.model import FoundWork
-from talos_stacks.pulumi_cli import lock_holders
-from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.lock_holders import LockHolder
-from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import OPEN_PORTS
+from talos_stacks.engine import lock_holders
+from talos_stacks.engine.launcher import Launch
+from talos_stacks.engine.lock_holders import LockHolder
+from talos_stacks.engine.ports.port_forwards import Purpose
+from talos_stacks.state.begun_update import BEGUN, FINISHED
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report.model import FoundWork
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.memory_pulumi import MemoryPulumi
 from tests.cli.updates import fake_updates, step
-from tests.pulumi_cli.ports.gateways import ALL_PORTS, Cloud
-from tests.pulumi_state.replacement import entry
+from tests.engine.ports.gateways import ALL_PORTS, Cloud
+from tests.state.replacement import entry
 
 pytestmark = pytest.mark.slow
 

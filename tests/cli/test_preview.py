@@ -19,23 +19,24 @@ from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.deployed.planning import compare_nodes
-from talos_stacks.deployed.state import DeployedState, InstalledTalos
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.lifecycle.updates.planning import compare_nodes
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
-from talos_stacks.program_report.model import FoundConfig, FoundTalos, FoundWork
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
-from talos_stacks.pulumi_state.host_outage import HostOutage
-from talos_stacks.pulumi_state.vm_migrations import VmMigration
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.pending import PendingChanges
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
+from talos_stacks.state.report.model import FoundConfig, FoundTalos, FoundWork
+from talos_stacks.state.vm_migrations import VmMigration
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli import updates
 from tests.cli.fake_nodes import FakeNodes

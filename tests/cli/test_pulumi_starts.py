@@ -5,15 +5,15 @@ import json
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.core import tokens
+from talos_stacks.core.masking import MASK
 from talos_stacks.lifecycle.rollout.compare import compare_cluster
-from talos_stacks.program_report.differences import ChangedValue, Differences
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
-from talos_stacks.utilities.masking import MASK
+from talos_stacks.state.begun_update import BEGUN, begun_output
+from talos_stacks.state.report.differences import ChangedValue, Differences
 from tests.cli.updates import fake_updates, step
 from tests.components.rollout.support import lab_topology
-from tests.deployed.entries import resource
 from tests.reports import fake_report
+from tests.state.entries import resource
 
 CANARY = "canary-0f3c9a7b"
 CLUSTER = compare_cluster({}, {}, lab_topology())

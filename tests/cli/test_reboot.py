@@ -13,14 +13,14 @@ import pytest
 from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.pulumi import run_pulumi
+from talos_stacks.engine.lock_holders import LockHolder
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_lock import hold_stack_lock
+from talos_stacks.engine.statefiles import lock_folder
 from talos_stacks.lifecycle.node import losses
 from talos_stacks.lifecycle.node.annotations import CORDON, SOAK
 from talos_stacks.lifecycle.rollout import soak, steps
-from talos_stacks.pulumi_cli.lock_holders import LockHolder
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
-from talos_stacks.pulumi_cli.statefiles import lock_folder
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
 from tests.cli.destroy.support import write_stack
 from tests.cli.memory_project import write_project
 from tests.cli.memory_pulumi import memory_pulumi
@@ -133,7 +133,7 @@ def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(run
 @pytest.mark.parametrize("is_alias", [False, True])
 def test_recover_removes_our_cordon(run, memory, monkeypatch, capsys, is_alias):
     monkeypatch.setattr("os.environ", dict(os.environ))
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", lambda *_, **__: [])
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover.recover", lambda *_, **__: [])
     memory.kubernetes.cordon("w1", CORDON)
     code, out, err = (run_pulumi(["recover", "--stack", "demo"]), *capsys.readouterr()) if is_alias else run("recover")
     assert code == 0 and "w1: removed the cordon" in out, err

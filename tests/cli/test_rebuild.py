@@ -7,15 +7,15 @@ import yaml
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.machinery import client_certificate, read_secrets_yaml, talosconfig
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import fake_updates, step
-from tests.deployed.entries import membership
 from tests.e2e.support.small import small_cluster
+from tests.state.entries import membership
 
 pytestmark = pytest.mark.slow
 

@@ -6,10 +6,10 @@ import pytest
 
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.state.deployed import DeployedState
 from tests.cli.states import deployed_state
 from tests.cli.support import ROOT, Run
 

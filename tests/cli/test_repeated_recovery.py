@@ -8,16 +8,16 @@ import httpx
 import pytest
 
 from talos_stacks.clients.openstack import Session
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_cli.ports import port_access
+from talos_stacks.engine.ports import port_access
+from talos_stacks.state.report import ProgramReport
 from tests.cli.destroy.support import CLUSTER, write_stack
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import fake_updates
-from tests.deployed.entries import configured, resource
-from tests.deployed.proxmox_host import POOL, PROVIDER, TOKEN, VM, ProxmoxHost, vm
 from tests.e2e.support.small import small_cluster
+from tests.lifecycle.updates.proxmox_host import POOL, PROVIDER, TOKEN, VM, ProxmoxHost, vm
 from tests.network import mock_http
-from tests.pulumi_state.replacement import release
+from tests.state.entries import configured, resource
+from tests.state.replacement import release
 
 RECOVER = ("recover", "--stack", "lab")
 

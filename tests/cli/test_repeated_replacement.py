@@ -7,13 +7,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.pulumi_cli.flags import flag_values
-from talos_stacks.pulumi_cli.replace_targets import is_targeted
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
+from talos_stacks.core import tokens
+from talos_stacks.engine.flags import flag_values
+from talos_stacks.engine.replace_targets import is_targeted
+from talos_stacks.state.begun_update import BEGUN, begun_output
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import fake_updates
-from tests.deployed.entries import resource
+from tests.state.entries import resource
 
 NODE = "lab-worker-01"
 VM = resource(tokens.OPENSTACK_SERVER, NODE, tokens.OPENSTACK_NODE, created="2020-01-01T00:00:00Z")

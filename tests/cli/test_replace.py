@@ -13,9 +13,10 @@ import pytest
 
 from talos_stacks.cli.deployed.replacements import urns_to_replace
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.program_report import start_report
-from talos_stacks.pulumi_cli.stack import PulumiStack, Result
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine.stack import PulumiStack, Result
+from talos_stacks.state import StateIndex
+from talos_stacks.state.report import start_report
 from tests.cli.support import Run
 from tests.cli.updates import Updates, fake_updates
 from tests.docs.outputs import assert_documented

@@ -15,10 +15,10 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.main import main
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node
 from tests.cli.states import exported, secret
 from tests.cli.support import Run

@@ -11,8 +11,8 @@ from cryptography import x509
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.tools import PULUMI, cache_folder
 from talos_stacks.machinery import client_certificate, generate_secrets
-from talos_stacks.pulumi_cli.tools import PULUMI, cache_folder
 from tests.cli.states import exported
 from tests.reports import fake_report
 

@@ -17,9 +17,9 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
+from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
-from talos_stacks.pulumi_cli.lock_holders import LockHolder
-from talos_stacks.releases.community_support import CommunitySupport
+from talos_stacks.machinery.releases.community_support import CommunitySupport
 from tests.cli.machines import Commands
 from tests.cli.states import with_configs
 from tests.cli.support import ROOT
@@ -165,7 +165,7 @@ async def test_retiring_and_unlisted_nodes_are_reported(
 
 async def test_staged_config_is_distinguished_from_manual_edit(commands: Commands, monkeypatch) -> None:
     holders = []
-    monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.current_holders", lambda _: holders)
+    monkeypatch.setattr("talos_stacks.engine.lock_holders.current_holders", lambda _: holders)
     lab = commands.lab
     changed = lab.configuration("w1", "worker", SYSCTL, vip=True)
     await lab.apply(lab.named("w1"), changed, mode=ApplyConfigurationRequest.STAGED)

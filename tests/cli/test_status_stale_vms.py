@@ -12,12 +12,12 @@ from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.cli.commands.status.offline_hosts import query_offline_hosts
 from talos_stacks.cli.commands.status.stale_vms import query_stale_vms
 from talos_stacks.clients.proxmox import Client, ProxmoxError
-from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.host_outage import HostOutage, mark
+from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state import StateIndex
+from talos_stacks.state.host_outage import HostOutage, mark
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site

@@ -3,8 +3,8 @@
 from datetime import date, timedelta
 
 from talos_stacks.cli.commands.status.talos_support import TalosSupport
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.releases.compatibility import RELEASE_DATES
+from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.machinery.releases.compatibility import RELEASE_DATES
 
 LATEST = max(RELEASE_DATES)
 TODAY = RELEASE_DATES[LATEST] + timedelta(days=60)

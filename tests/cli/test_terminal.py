@@ -12,7 +12,7 @@ from talos_stacks.cli.output.terminal import (
     print_verbatim,
     warn,
 )
-from talos_stacks.pulumi_cli.console.wrapping import keep_whole
+from talos_stacks.core.console.wrapping import keep_whole
 from tests.terminal import COLUMNS, on_terminal, plain
 
 WORDS = " ".join(["word"] * 30)

@@ -16,17 +16,18 @@ from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.machines import Disk, MachineChange, ReportedVm
-from talos_stacks.program_report.model import FoundTalos, FoundWork, OpenRecord
-from talos_stacks.pulumi_cli.lock_holders import LockHolder
-from talos_stacks.pulumi_cli.processes import current_user
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
-from talos_stacks.pulumi_state.erasures import erasure_key
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
+from talos_stacks.engine.lock_holders import LockHolder
+from talos_stacks.engine.processes import current_user
+from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.state import SIGNATURE_KEY, StateIndex
+from talos_stacks.state.begun_update import BEGUN, begun_output
+from talos_stacks.state.erasures import erasure_key
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report.machines import Disk, MachineChange, ReportedVm
+from talos_stacks.state.report.model import FoundTalos, FoundWork, OpenRecord
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates, step
@@ -125,8 +126,8 @@ def test_retry_after_a_dead_lock_keeps_to_the_previewed_files(
 
     holder = f"created by {current_user().name}@{socket.gethostname()} (pid {os.getpid() + 1}) at noon"
     updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s).\n  {holder}"))
-    monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.command_line", lambda _: "")
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", recover)
+    monkeypatch.setattr("talos_stacks.engine.lock_holders.command_line", lambda _: "")
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover.recover", recover)
     code, _, err = run("up", "--yes")
     assert (code, len(updates.options)) == (1, 1) and "changed: patches/all/80-new.yaml" in err
 
@@ -288,8 +289,8 @@ def test_lock_that_only_pulumi_can_read_is_removed_only_if_its_holder_is_dead(
 ) -> None:
     holder = f"created by {current_user().name}@{host or socket.gethostname()} (pid {os.getpid() + 1}) at noon"
     updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s). `pulumi cancel`\n  {holder}"))
-    monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.command_line", lambda _: command)
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", lambda *_, **__: ["lock removed"])
+    monkeypatch.setattr("talos_stacks.engine.lock_holders.command_line", lambda _: command)
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover.recover", lambda *_, **__: ["lock removed"])
     code, out, err = run("up", "--yes")
     assert (code, len(updates.options), "lock removed" in out) == ((1, 1, False) if error else (0, 2, True))
     assert error in err and "cancel" not in out + err
@@ -301,10 +302,10 @@ def test_lock_file_decides_over_the_holder_in_the_error(
     holder = f"created by {current_user().name}@{socket.gethostname()} (pid {os.getpid() + 1}) at noon"
     updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s).\n  {holder}"))
     unknown = [LockHolder("container", 1, "an update in a container")]
-    module = "talos_stacks.pulumi_cli.lock_holders"
+    module = "talos_stacks.engine.lock_holders"
     monkeypatch.setattr(f"{module}.command_line", lambda _: "")
     monkeypatch.setattr(f"{module}.current_holders", lambda _: unknown if updates.options else [])
-    monkeypatch.setattr("talos_stacks.pulumi_cli.recovery.recover.recover", lambda *_, **__: [])
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover.recover", lambda *_, **__: [])
     code, _, err = run("up", "--yes")
     assert (code, len(updates.options)) == (1, 1) and "an update in a container" in err
 

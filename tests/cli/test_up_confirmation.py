@@ -9,20 +9,20 @@ import pytest
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import planning, stack_update
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.internal_variables import WITHOUT_ETCD
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import WITHOUT_ETCD
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
-from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.state.begun_update import BEGUN, begun_output
+from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.report import ProgramReport
 from tests.cli.destroy.support import write_stack
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import Keyboard, fake_updates, step
-from tests.deployed.entries import membership, resource
-from tests.deployed.proxmox_host import VM
 from tests.e2e.support.small import small_cluster
+from tests.lifecycle.updates.proxmox_host import VM
+from tests.state.entries import membership, resource
 
 CHANGE = step("update", "a:b:Record", "dns")
 DELETION = step("delete", tokens.OPENSTACK_SERVER, "w-3", "id-3", "w-3")

@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.up.readiness import Readiness
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.engine_output import EngineOutput
 from talos_stacks.cli.output.progress.rows import Row
-from talos_stacks.internal_variables import DEADLINE
+from talos_stacks.core.internal_variables import DEADLINE
 from talos_stacks.lifecycle.rollout import deadline
 from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, TimeLimitReached
 from tests.cli.many_stacks.support import write_stacks

@@ -12,13 +12,13 @@ from unittest.mock import patch
 
 import pytest
 
-from talos_stacks import progress
 from talos_stacks.cli.deployed.update import run_update
 from talos_stacks.cli.output.progress import View
+from talos_stacks.core import progress
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.masking import MASK, add_secrets
+from talos_stacks.engine.launcher import Launch
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.utilities.masking import MASK, add_secrets
 from tests.leak_search import fragments, leaks
 
 SECRET = "canary-0f3c9a7b"

@@ -10,10 +10,11 @@ from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.commands.recover import vms
 from talos_stacks.cli.deployed import backend
 from talos_stacks.clients.proxmox import NO_ROUTE, ProxmoxError
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.core import tokens
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state import StateIndex
+from talos_stacks.state.host_outage import HostOutage
 from tests.components.platforms.proxmox import CSI_DISK, WORKER, cluster, deployed, stack, worker_vm
 from tests.simulator.proxmox_api import OTHER_UUID, proxmox_api
 
@@ -97,7 +98,7 @@ def test_vm_that_cannot_be_read_is_destroyed_only_on_request(commands, monkeypat
     async def fail(*_):
         raise ProxmoxError(NO_ROUTE, "a host does not answer")
 
-    monkeypatch.setattr("talos_stacks.deployed.vm_guests.observe_vm", fail)
+    monkeypatch.setattr("talos_stacks.platforms.proxmox.vm_guests.observe_vm", fail)
     code, message = commands("destroy", "--yes")
     assert code == 1 and "destroy --delete-unchecked-vms" in message and not commands.pulumi.called
     code, message = commands("destroy", "--yes", "--delete-unchecked-vms")

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine.launcher import Launch
 
 
 @dataclass

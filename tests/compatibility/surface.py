@@ -18,7 +18,7 @@ from talos_stacks.cli.main import main, parser
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_state import urn_type
+from talos_stacks.state import urn_type
 from talos_stacks.topology.platforms.scaleway import PLATFORM as SCALEWAY
 from talos_stacks.topology.schema import stack_schema
 from tests.checkout import ROOT

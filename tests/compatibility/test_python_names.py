@@ -90,8 +90,14 @@ def test_modules_that_the_manual_names_are_pinned():
 
 
 def test_dotted_name_stands_for_its_module():
-    text = "`talos_stacks.program()`, talos_stacks.health.quorum. See `talos_stacks.components.cluster.Cluster`"
-    assert list(modules_in(text)) == ["talos_stacks", "talos_stacks.health.quorum", "talos_stacks.components.cluster"]
+    text = (
+        "`talos_stacks.program()`, talos_stacks.lifecycle.health.quorum. See `talos_stacks.components.cluster.Cluster`"
+    )
+    assert list(modules_in(text)) == [
+        "talos_stacks",
+        "talos_stacks.lifecycle.health.quorum",
+        "talos_stacks.components.cluster",
+    ]
 
 
 def test_new_library_names_are_pinned():

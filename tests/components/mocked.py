@@ -117,7 +117,7 @@ def run_program(
         patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
         patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
         patch("talos_stacks.lifecycle.node.node_gates.LeaseGate", lambda *_: AsyncMock()),
-        patch("talos_stacks.health.polling.BRIEF_OUTAGE", 0),
+        patch("talos_stacks.lifecycle.health.polling.BRIEF_OUTAGE", 0),
         patch("talos_stacks.lifecycle.rollout.outcome.read_open_records", AsyncMock(return_value=OpenRecords([], {}))),
         patch.object(Rollout, "wait_for_successors", AsyncMock()),
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.

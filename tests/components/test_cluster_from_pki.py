@@ -18,15 +18,16 @@ from talos_stacks.components.update.unfinished_update import StoredUpdate
 
 from talos_stacks import Cluster, ClusterArgs, MachineSecrets, MachineSecretsArgs
 from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.core import tokens
+from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN
+from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
 from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import encode_pem, to_properties, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki, pack
 from talos_stacks.migration.secrets_source import secrets_source
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
-from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
 from tests.components.mocked import run_program
 from tests.components.options import cluster
 from tests.e2e.support.small import small_cluster

@@ -9,8 +9,9 @@ import pytest
 from talos_stacks.components.state.previous import StateReader
 
 import talos_stacks as ts
+from talos_stacks.core import tokens
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
 from tests.components.library_guide import snippet

@@ -12,7 +12,7 @@ from talos_stacks.components.inputs.plan import render_patches
 from talos_stacks.components.runtime.confirmed_inputs import bind_input, bind_plan, bind_program
 from talos_stacks.components.stack import load_stack
 
-from talos_stacks.internal_variables import CONFIRMED_INPUTS
+from talos_stacks.core.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import stackfile
 from tests.components.mocked import run_program

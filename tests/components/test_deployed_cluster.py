@@ -8,9 +8,9 @@ from pulumi.resource import DependencyResource
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks import Cluster, ClusterArgs
-from talos_stacks.internal_variables import REHEARSAL_BASE
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import REHEARSAL_BASE
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_state import tokens
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
 from tests.components.mocked import KUBECONFIG, Mocks, plain, run_program

@@ -12,10 +12,10 @@ from cryptography.hazmat.primitives.serialization import Encoding, load_pem_priv
 from talos_stacks.components.inputs.imported_pki import check_endpoint, kubernetes_ca
 
 from talos_stacks.clients.talos import https
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machinery import KeyPair
 from talos_stacks.migration.running_cluster import find_running_cluster
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.lifecycle.kubeadm_removal.migration import Migration
 from tests.memory_cluster.credentials import kubeadm_credentials

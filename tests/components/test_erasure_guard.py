@@ -8,13 +8,14 @@ import pytest
 from talos_stacks.components.nodes.erasures import ErasureGuard
 from talos_stacks.components.state.previous import PreviousState
 
-from talos_stacks.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.pulumi_cli import invocation
-from talos_stacks.pulumi_state import StateResource, tokens, urn_name
-from talos_stacks.pulumi_state.erasures import storage_key
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.engine import invocation
+from talos_stacks.state import StateResource, urn_name
+from talos_stacks.state.erasures import storage_key
 from tests.components.mocked import requests
-from tests.deployed.entries import resource
 from tests.e2e.support.small import small_cluster
+from tests.state.entries import resource
 
 NODE = resource(tokens.OPENSTACK_NODE, "small-worker")
 KUBECONFIG = resource(tokens.KUBECONFIG, "kubeconfig")

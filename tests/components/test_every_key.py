@@ -14,10 +14,10 @@ from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, 
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes import PLATFORMS
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import Plan, PlanError
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from tests.components.changes.support import deployed_resources
 from tests.components.every_key import _CASES_FILE, edited, keys, locations, planned, section, stack

@@ -11,14 +11,14 @@ import yaml
 from talos_stacks.components.inputs.exposed_secrets import check_cluster_secrets
 
 from talos_stacks import Cluster, ClusterArgs, Foundation, load_stack
-from talos_stacks.deployed.known_findings import KnownFindings
-from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.engine.passphrase import PASSPHRASE
 from talos_stacks.lifecycle.snapshots.keys import new_identity
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets
 from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.state import StateIndex
+from talos_stacks.state.known_findings import KnownFindings
 from tests.components.mocked import run_program
 from tests.versions import DEFAULT
 

@@ -9,14 +9,15 @@ import pulumi
 import pytest
 from talos_stacks.components.state.previous import PreviousState
 
-from talos_stacks.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.engine.erasure.erasures import confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.engine.preview import PreviewStep
 from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_cli.erasure.erasures import confirmed_keys, descriptions_of, find_erasures
-from talos_stacks.pulumi_cli.preview import PreviewStep
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
-from talos_stacks.pulumi_state.erasures import FOUNDATION_DATA, is_foundation_data
 from talos_stacks.simulator.fake_providers.values import decode
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.erasures import FOUNDATION_DATA, is_foundation_data
+from talos_stacks.state.report import ProgramReport
 from tests.components.every_key import keys
 from tests.components.mocked import Mocks, RecordingMonitor, requests
 from tests.components.scaleway import SECRETS

@@ -12,8 +12,8 @@ from talos_stacks.components.machine_secrets import MachineSecrets, MachineSecre
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
+from talos_stacks.core import tokens
 from talos_stacks.machineconfig import Schematic
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import IMAGE_FACTORY
 from talos_stacks.topology.platforms.scaleway import PLATFORM as SCALEWAY
 from tests.components.mocked import Mocks, registered, run_program

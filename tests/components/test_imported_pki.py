@@ -17,11 +17,12 @@ from talos_stacks.components.inputs.imported_pki import NO_KUBEADM, check_endpoi
 
 from talos_stacks import Cluster, ClusterArgs, MachineSecrets, MachineSecretsArgs
 from talos_stacks.clients.talos import address_map, tls
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import to_properties, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.components.mocked import run_program
 from tests.migration.kubeadm import fake_pki

@@ -9,11 +9,11 @@ from talos_stacks.components.nodes import PLATFORMS
 from talos_stacks.components.update import kubeadm_machines
 from talos_stacks.components.update.machines import finish_update
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
-from tests.deployed.entries import resource
 from tests.e2e.support.rehearsal import example_topology
 from tests.lifecycle.kubeadm_removal.fake_openstack import (
     CREDENTIAL,
@@ -24,6 +24,7 @@ from tests.lifecycle.kubeadm_removal.fake_openstack import (
     provider_entry,
 )
 from tests.lifecycle.kubeadm_removal.migration import Migration
+from tests.state.entries import resource
 from tests.topology.stacks import valid
 
 SECRETS = resource(tokens.SECRETS, "secrets")

@@ -10,9 +10,9 @@ from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks import MachineSecrets, MachineSecretsArgs
 from talos_stacks.components import machine_secrets
+from talos_stacks.core import tokens
 from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_state import tokens
 from tests.components.mocked import requests, run_program
 from tests.components.options import cluster
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write

@@ -6,8 +6,8 @@ import pytest
 from talos_stacks.components.nodes.proxmox.migration_rules import HostFacts, MigrationFacts, obstacles, reasons_to_stop
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.pulumi_state.inputs import reboot_causes
-from talos_stacks.pulumi_state.vm_migrations import VmMigration
+from talos_stacks.state.inputs import reboot_causes
+from talos_stacks.state.vm_migrations import VmMigration
 
 DATASTORES = {
     name: {"type": kind, "content": "images,rootdir", "active": 1}

@@ -15,11 +15,11 @@ from talos_stacks.components.update.new_cluster import check_other_stacks, requi
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.clients.talos import address_map, tls
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.pki import generate_kubernetes_ca, issue_certificate, subject_name
 from talos_stacks.migration import running_cluster
 from talos_stacks.migration.running_cluster import RunningCluster
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.components.mocked import run_program
 from tests.serving import serve_in_thread

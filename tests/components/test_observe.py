@@ -9,7 +9,7 @@ from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.update import observe
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
 from tests.components.changes.support import PLATFORM, ROOT, deployed_resources, errors, notes, read_state, warnings
 from tests.e2e.support.small import small_cluster
 from tests.versions import CONTRACT_1_13, DEFAULT

@@ -16,11 +16,11 @@ from talos_stacks.components.update import planning, waiting_checks
 
 from talos_stacks import BootImagesArgs, Cluster, ClusterArgs, MachineSecretsArgs
 from talos_stacks.clients.talos import address_map, https
+from talos_stacks.core import tokens
+from talos_stacks.core.trees import put, value_at, walk
 from talos_stacks.findings import format_path
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology.loader import output_kinds
-from talos_stacks.utilities.trees import put, value_at, walk
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
 from tests.components.mocked import plain, run_program

@@ -16,9 +16,10 @@ from talos_stacks.components.update import machines, own_machines
 from talos_stacks.components.update.own_machines import MachineSteps, with_departed
 
 import talos_stacks as ts
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 from tests.components.mocked import run_program

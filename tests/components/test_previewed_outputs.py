@@ -11,11 +11,12 @@ from talos_stacks.components.state.previous import PreviousState, StateReader
 from talos_stacks.components.testing.mocks import _machine_secrets
 
 from talos_stacks import Cluster, ClusterArgs
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources

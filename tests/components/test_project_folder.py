@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.components.inputs import project_folder as folders
 from talos_stacks.components.runtime.registry import ProgramRegistry
 
-from talos_stacks.pulumi_cli.invocation import Invocation
+from talos_stacks.engine.invocation import Invocation
 
 
 @pytest.fixture

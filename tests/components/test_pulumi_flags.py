@@ -8,11 +8,12 @@ import pytest
 from talos_stacks.components.changes.operations import ClusterUrns
 from talos_stacks.components.update.pulumi_flags import check_irreplaceable, check_partial_update
 
-from talos_stacks.internal_variables import UNREACHABLE_VMS
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import UNREACHABLE_VMS
+from talos_stacks.engine import invocation
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.machineconfig import Plan
-from talos_stacks.pulumi_cli import invocation
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
 from tests.components.changes.support import (
     PARENT,

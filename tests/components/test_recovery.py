@@ -7,7 +7,7 @@ import pulumi
 import pytest
 from talos_stacks.components.relay.recovery import Recovery
 
-from talos_stacks.internal_variables import CONFIRMED_INPUTS
+from talos_stacks.core.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.migration.secrets_source import SecretsSource

@@ -6,10 +6,11 @@ from unittest.mock import AsyncMock
 import pytest
 from talos_stacks.components.resources.node import _membership, removal_config
 
+from talos_stacks.core import tokens
+from talos_stacks.engine.plugin.resources.base import Call
+from talos_stacks.engine.plugin.resources.membership import MembershipResource
 from talos_stacks.lifecycle.node_removal import run
-from talos_stacks.lifecycle_provider.resources.base import Call
-from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
 from tests.components.options import cluster
 

@@ -6,8 +6,9 @@ import pulumi
 import pytest
 from talos_stacks.components.nodes.replacements import ReplacementGuard, with_sources
 
-from talos_stacks.pulumi_state import StateIndex, tokens, urn_name
-from tests.pulumi_state.replacement import entry, membership
+from talos_stacks.core import tokens
+from talos_stacks.state import StateIndex, urn_name
+from tests.state.replacement import entry, membership
 
 VOLUME_TYPE = "openstack:blockstorage/volume:Volume"
 
@@ -38,7 +39,7 @@ PARTS = {"port", "boot", "data", "w-1", "attachment"}
 def update(monkeypatch):
     monkeypatch.setattr("pulumi.resource_hooks.register_resource_hook", lambda _: None)
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: False)
-    monkeypatch.setattr("talos_stacks.pulumi_cli.invocation.invocations", lambda _: [])
+    monkeypatch.setattr("talos_stacks.engine.invocation.invocations", lambda _: [])
 
 
 def state_with(resource, **changes):

@@ -2,8 +2,9 @@
 
 import pytest
 
-from talos_stacks.pulumi_state import StateResource, tokens, urn_type
-from talos_stacks.pulumi_state.erasures import FOUNDATION_DATA, has_storage
+from talos_stacks.core import tokens
+from talos_stacks.state import StateResource, urn_type
+from talos_stacks.state.erasures import FOUNDATION_DATA, has_storage
 from tests.checkout import ROOT
 from tests.components.platforms.sites import KINDS, Site
 
@@ -76,7 +77,7 @@ def test_every_resource_type_is_classified(tmp_path):
         used |= set(Site(kind, tmp_path).provider().resources)
     custom = {token for token in used if not token.startswith(("pulumi:", "talos-stacks:"))}
     classified = [*NODE_DATA, *FOUNDATION_DATA, *RESETS_A_NODE, *IRREPLACEABLE, *REPRODUCIBLE.split()]
-    assert sorted(classified) == sorted(custom), "if a new type holds data, add it to pulumi_state/erasures.py"
+    assert sorted(classified) == sorted(custom), "if a new type holds data, add it to state/erasures.py"
 
 
 @pytest.mark.parametrize(("parent", "types"), [(tokens.SCALEWAY_NODE, NODE_DATA), (tokens.FOUNDATION, FOUNDATION_DATA)])

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 from talos_stacks.components.outputs.running_version import warn_of_other_version
 
-from talos_stacks.program_report import report_file, start_report
+from talos_stacks.state.report import report_file, start_report
 from talos_stacks.topology import load
 from tests.cli.memory_project import secrets
 from tests.memory_cluster.machine import VERSION

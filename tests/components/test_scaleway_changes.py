@@ -13,14 +13,14 @@ import pytest
 
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.gateway import Gateway
-from talos_stacks.pulumi_cli.recovery.scaleway_orphans import delete_orphan
-from talos_stacks.pulumi_state import resource_kind
+from talos_stacks.engine.recovery.scaleway_orphans import delete_orphan
+from talos_stacks.state import resource_kind
 from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
-from tests.pulumi_cli.recovery.interrupted import InterruptedStack
+from tests.engine.recovery.interrupted import InterruptedStack
 from tests.simulator.scaleway_api import LabApi, answer_with
 
 pytestmark = pytest.mark.slow

@@ -6,15 +6,15 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 
-from talos_stacks.deployed.state import ConfigImages
-from talos_stacks.deployed.talos_platforms import on_machine_platforms
 from talos_stacks.lifecycle.images import upload
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.boot_images import boot_images
 from talos_stacks.simulator.fake_providers.store import Store
+from talos_stacks.state import StateIndex
+from talos_stacks.state.boot_images import boot_images
+from talos_stacks.state.deployed import ConfigImages
+from talos_stacks.state.talos_platforms import on_machine_platforms
 from tests.advice.reading import named_in, replaced_urns
 from tests.components.changes.support import deployed_resources, read_state
 from tests.components.mocked import plain

@@ -3,8 +3,8 @@
 import pulumi
 import pytest
 
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.open_port import open_kubernetes_port
+from talos_stacks.state import StateIndex
+from talos_stacks.state.open_port import open_kubernetes_port
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import LOAD_BALANCERS, small_cluster

@@ -9,15 +9,15 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.deployed.zones import in_machine_zones
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.images import upload
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
+from talos_stacks.state.running_zones import in_machine_zones
 from talos_stacks.topology import load
 from tests.advice.reading import named_in
 from tests.components.platforms.deployment import Deployment

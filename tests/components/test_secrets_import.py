@@ -10,9 +10,9 @@ from talos_stacks.components.testing.run import run_with_mocks
 
 from talos_stacks import MachineSecrets, MachineSecretsArgs
 from talos_stacks.components import machine_secrets
+from talos_stacks.core import tokens
 from talos_stacks.findings import Finding
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import load
 from tests.components.mocked import RecordingMonitor, run_program
 from tests.components.options import cluster

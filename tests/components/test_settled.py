@@ -13,17 +13,17 @@ from talos_stacks.components.update import settled
 
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.talos import Code, TalosError
-from talos_stacks.deployed.settled import is_settled
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.effects import Effect
 from talos_stacks.lifecycle.inspection.fault import Fault
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import COMMAND, CORDON, SOAK, UNVERIFIED
-from talos_stacks.program_report.file import start_report
+from talos_stacks.lifecycle.updates.settled import is_settled
 from talos_stacks.project import DATA
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import FINISHED, BegunUpdate, Targets
-from talos_stacks.pulumi_state.host_outage import HostOutage
-from tests.deployed.unfinished import AUTHORITY, PLAN, STATE, TARGET, WORKER
+from talos_stacks.state.begun_update import FINISHED, BegunUpdate, Targets
+from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.report.file import start_report
+from tests.lifecycle.updates.unfinished import AUTHORITY, PLAN, STATE, TARGET, WORKER
 from tests.memory_cluster.errors import HttpError
 from tests.reports import reported, request_report
 
@@ -88,7 +88,7 @@ async def test_only_the_inputs_of_the_last_whole_update_need_no_other(difference
     monkeypatch.setattr("sys.argv", [str(shutil.copy(DATA / "__main__.py", tmp_path))])
     monkeypatch.setattr(settled, "current_program", lambda: program)
     monkeypatch.setattr(settled, "is_partial_update", lambda _: difference == "partial update")
-    monkeypatch.setattr("talos_stacks.deployed.settled.is_settled", AsyncMock(return_value=True))
+    monkeypatch.setattr("talos_stacks.lifecycle.updates.settled.is_settled", AsyncMock(return_value=True))
 
     async def run(*, is_preview):
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: is_preview)

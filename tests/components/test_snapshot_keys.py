@@ -4,12 +4,13 @@ from types import SimpleNamespace
 
 from talos_stacks.components.inputs.snapshot_keys import snapshot_keys
 
-from talos_stacks.deployed.rotation_state import RotationState
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import to_properties
-from talos_stacks.pulumi_state import StateIndex, tokens
-from tests.deployed.entries import resource
+from talos_stacks.state import StateIndex
+from talos_stacks.state.rotation import RotationState
+from tests.state.entries import resource
 
 STORED, OTHER = generate_secrets("v1.6"), generate_secrets("v1.6")
 STATE = StateIndex([resource(tokens.SECRETS, "machine-secrets", outputs={"machineSecrets": to_properties(STORED)})])

@@ -18,24 +18,25 @@ from talos_stacks.components.update.unfinished_update import (
 
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.rollouts import Pending
-from talos_stacks.deployed.state import Ahead, DeployedState
-from talos_stacks.health.reconfigure import RECONFIGURE
-from talos_stacks.internal_variables import OPEN_PORTS
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import OPEN_PORTS
+from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.rollout import outcome
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, KNOWN_FINDINGS, TARGETS, BegunUpdate, Targets
-from talos_stacks.pulumi_state.change_record import ChangeRecord
-from talos_stacks.pulumi_state.release import WRITTEN_BY
-from talos_stacks.pulumi_state.secrets import conceal
+from talos_stacks.state import StateIndex
+from talos_stacks.state.begun_update import BEGUN, FINISHED, KNOWN_FINDINGS, TARGETS, BegunUpdate, Targets
+from talos_stacks.state.change_record import ChangeRecord
+from talos_stacks.state.deployed import Ahead, DeployedState
+from talos_stacks.state.release import WRITTEN_BY
+from talos_stacks.state.secrets import conceal
 from tests.components.mocked import requests
-from tests.deployed import unfinished
-from tests.deployed.unfinished import AUTHORITY, PLAN, TARGET, WORKER
 from tests.examples import lab_cluster
+from tests.lifecycle.updates import unfinished
+from tests.lifecycle.updates.unfinished import AUTHORITY, PLAN, TARGET, WORKER
 from tests.memory_cluster.errors import HttpError
-from tests.pulumi_state.replacement import entry
 from tests.reports import reported, request_report
+from tests.state.replacement import entry
 from tests.versions import TALOS
 
 TOPOLOGY = PLAN.topology
@@ -67,7 +68,7 @@ def program(empty_memory, tmp_path, monkeypatch):
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: run.is_preview)
     monkeypatch.setattr(pulumi.log, "warn", lambda message, **_: run.warnings.append(message))
     monkeypatch.setattr(pulumi.log, "info", Mock())
-    monkeypatch.setattr("talos_stacks.pulumi_cli.invocation.invocations", lambda _: [])
+    monkeypatch.setattr("talos_stacks.engine.invocation.invocations", lambda _: [])
     request_report(tmp_path, monkeypatch)
     return run
 

@@ -9,7 +9,7 @@ import yaml
 from talos_stacks.clients.talos import ApplyMode, Client
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, STATIC_PODS, Component
 from talos_stacks.clients.talos.models import WipeMode
-from talos_stacks.health import clocks
+from talos_stacks.lifecycle.health import clocks
 
 ADMIN, OPERATOR, READER, ETCD_BACKUP = "os:admin", "os:operator", "os:reader", "os:etcd:backup"
 ANONYMOUS = "none"

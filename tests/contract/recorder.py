@@ -17,7 +17,7 @@ from grpclib.client import Channel
 
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.gen import machine_pb2, resources_pb2
-from talos_stacks.utilities.ports import TALOS_API_PORT
+from talos_stacks.core.ports import TALOS_API_PORT
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs, Plan
 from tests.contract.recordings import HANG, Document, load, outcome
 

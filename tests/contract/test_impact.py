@@ -8,6 +8,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.machineconfig import impact_table
 from talos_stacks.machineconfig.diff import compare, parse_documents
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
@@ -15,7 +16,6 @@ from talos_stacks.machineconfig.network_changes import left_after_revert
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.structure import DOCUMENTS
 from talos_stacks.simulator.machine.resources.network import NETWORK
-from talos_stacks.utilities.trees import is_within
 from tests.contract.recordings import FOLDER
 from tests.documents import document
 from tests.simulator.machine.lab import until

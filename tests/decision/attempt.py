@@ -8,7 +8,7 @@ from enum import StrEnum
 from types import SimpleNamespace
 from typing import NamedTuple
 
-from talos_stacks.health.workload.shortfalls import ChangedNode
+from talos_stacks.lifecycle.health.workload.shortfalls import ChangedNode
 from talos_stacks.lifecycle.node import decision, workload_list
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord

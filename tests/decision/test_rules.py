@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.health.workload.baseline import Baseline
+from talos_stacks.lifecycle.health.workload.baseline import Baseline
 from talos_stacks.lifecycle.node.decision import Candidate, Change, Missing, find_obstacle, find_repair_order
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, TakenStep
 from talos_stacks.lifecycle.node.spec import NodeRef

@@ -10,9 +10,9 @@ import pytest
 import yaml
 from talos_stacks.components.relay.endpoints import RelayEndpoints
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.state.deployed import DeployedState
 from tests.advice.reading import arguments_of, named_in
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.versions import CONTRACT

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from tests.e2e.support.certificates import export_state
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster

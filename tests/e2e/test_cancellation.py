@@ -1,6 +1,6 @@
 """Cancel each command that changes a cluster, and follow its hint from a fresh clone, as the next CI job would.
 
-All commands share one launcher, and tests/pulumi_cli/test_launcher.py sends it every kind of signal. So each command
+All commands share one launcher, and tests/engine/test_launcher.py sends it every kind of signal. So each command
 gets only one kind here.
 """
 

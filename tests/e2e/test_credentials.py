@@ -5,9 +5,9 @@ import uuid
 
 import pytest
 
-from talos_stacks.pulumi_state.secrets import replace_strings
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.fake_providers.store import REVOKED_CREDENTIALS
+from talos_stacks.state.secrets import replace_strings
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.new_stack import WORKER, new_stack
 from tests.e2e.support.rehearsal import Rehearsal, first_json

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.migration.secrets_source import pki_files
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from tests.docs.outputs import assert_documented
 from tests.docs.pages import blocks
 from tests.e2e.support.killing import kill_and_recover, state_file

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from tests.e2e.support.killing import background_up, up_log
 from tests.e2e.support.kubeadm import assert_nothing_lost, etcd_inventory, operator

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.pulumi_state import reveal
+from talos_stacks.state import reveal
 from tests.checkout import ROOT
 from tests.e2e.support.rehearsal import Rehearsal
 

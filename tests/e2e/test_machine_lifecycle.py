@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.pulumi_state import machines_by_node
+from talos_stacks.state import machines_by_node
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.limits import room_for
 from tests.e2e.support.rehearsal import Rehearsal

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import tls
-from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
+from talos_stacks.core.internal_variables import MANAGED_PORT_FORWARDS
 from tests.cli.new_answers import GATEWAY, GUIDES, OUTSIDE, PLATFORMS, VARIANTS, arguments
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, VIP_PORT, WORKER, WORKER_PORT, new_stack, open_ports

@@ -20,8 +20,8 @@ from tests.e2e.support.certificates import export_state, replace_client_certific
 from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 from tests.e2e.support.talosctl import reset
+from tests.engine.environments import without_the_checkout
 from tests.impostor import pose_as_node
-from tests.pulumi_cli.environments import without_the_checkout
 from tests.versions import CONTRACT, NEXT_KUBERNETES_PATCH
 from tests.waiting import eventually
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.shims import write_script
+from talos_stacks.engine.shims import write_script
 from talos_stacks.simulator.lab import plugins
 from tests.components import every_key
 from tests.e2e.support.rehearsal import Rehearsal, first_json

@@ -5,8 +5,9 @@ import re
 
 import pytest
 
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from tests.documents import document
 from tests.e2e.support import etcd_api
 from tests.e2e.support.lost_state import LostState

@@ -5,9 +5,10 @@ import json
 import pytest
 
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.deployed.leaving_vms import GUARD_VMS
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.platforms.proxmox.leaving_vms import GUARD_VMS
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state import StateIndex
 from tests.e2e.support.killing import background_up, checkpoint, kill_command_when, state_file, up_log
 from tests.e2e.support.rehearsal import LONGEST_RUN
 from tests.e2e.support.small import small_cluster

@@ -151,7 +151,7 @@ def test_saved_plan_undoes_a_killed_update(lab: Rehearsal) -> None:
     kill_and_recover(lab, "running")
     revert(lab, files)
     for command in ("plan", "apply"):
-        lab.command(sys.executable, "-m", "talos_stacks.pulumi_cli", command, "--stack", lab.stack, plan)
+        lab.command(sys.executable, "-m", "talos_stacks.engine", command, "--stack", lab.stack, plan)
     assert_matches_files(lab)
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ensure_tool
+from talos_stacks.engine.tools import ensure_tool
 from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.tools import VERSITYGW
 from tests.e2e.support.killing import background_up, kill_when, lock_holder, locks, state_file
@@ -79,7 +79,7 @@ def bucket(stored: Rehearsal, *arguments: str) -> "subprocess.CompletedProcess[s
 
 def recover(stored: Rehearsal, *options: str, fails: bool = False) -> str:
     """Run what ``talos-stacks recover`` runs."""
-    command = (sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", "lab", *options)
+    command = (sys.executable, "-m", "talos_stacks.engine", "recover", "--stack", "lab", *options)
     return stored.command("env", "CI=", BACKEND, *command, fails=fails)
 
 
@@ -102,7 +102,7 @@ def test_concurrent_update_is_rejected_and_the_first_succeeds(stored: Rehearsal)
 def test_pulumi_honors_the_lock_of_a_reboot(stored: Rehearsal) -> None:
     script = (
         "import shutil, subprocess, sys; from pathlib import Path\n"
-        "from talos_stacks.pulumi_cli import stack, stack_lock\n"
+        "from talos_stacks.engine import stack, stack_lock\n"
         "target = stack.PulumiStack(Path(shutil.which('pulumi')), 'lab', Path(sys.argv[1]))\n"
         "with stack_lock.hold_stack_lock(target, ''): subprocess.run(['pulumi', 'up', '--yes', '--skip-preview'])"
     )

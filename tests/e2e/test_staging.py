@@ -31,7 +31,7 @@ CONNECT_SCRIPT = "import socket; socket.create_connection(('{}', {}), timeout=5)
 def staging(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     """The stack as `talos-stacks rehearse` deploys it."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("staging"), "staging")
-    rehearsal.engine = (sys.executable, "-m", "talos_stacks.pulumi_cli")  # `talos-stacks up` does the same.
+    rehearsal.engine = (sys.executable, "-m", "talos_stacks.engine")  # `talos-stacks up` does the same.
     try:
         assert bringup.up(rehearsal.run, read("staging", rehearsal.project), print) == 0
         yield rehearsal

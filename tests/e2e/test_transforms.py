@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from talos_stacks.pulumi_state import machines_by_node, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import machines_by_node
 from tests.e2e.support.rehearsal import first_json
 from tests.e2e.support.small import small_cluster
 

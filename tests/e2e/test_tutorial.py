@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.processes import wait_until
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.engine.processes import wait_until
 from tests.docs.examples import EXCERPT, STACK_FILE, merge
 from tests.docs.outputs import assert_quotes
 from tests.docs.pages import blocks

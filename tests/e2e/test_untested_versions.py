@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from pyrage.x25519 import Identity
 
-from talos_stacks.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS, NEXT_KUBERNETES, NEXT_TALOS
+from talos_stacks.machinery.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS, NEXT_KUBERNETES, NEXT_TALOS
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.upgrades import installations
 

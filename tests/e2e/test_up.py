@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from talos_stacks.internal_variables import LAB_PREFIX
+from talos_stacks.core.internal_variables import LAB_PREFIX
 from tests.e2e.support.killing import kill_and_recover, orphaned_processes
 from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
 from tests.e2e.support.upgrades import CONTROL_PLANES, assert_converged, installations, reboot_order, set_talos_version

@@ -49,6 +49,6 @@ def test_vms_migrate_as_the_preview_says_and_only_when_asked(rehearsal, tmp_path
         assert hosts(lab) == {CONTROL_PLANE: "pve2", WORKER: "pve2"}
         plan = str(lab.run.folder / "plan.json")
         for command in ("plan", "apply"):
-            lab.command(sys.executable, "-m", "talos_stacks.pulumi_cli", command, "--stack", lab.stack, plan)
+            lab.command(sys.executable, "-m", "talos_stacks.engine", command, "--stack", lab.stack, plan)
         assert hosts(lab) == {CONTROL_PLANE: "pve3", WORKER: "pve2"}
         assert lab.steps() == {} and lab.journal("violation") == []

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from talos_stacks.health.unmet import Unmet
+from talos_stacks.lifecycle.health.unmet import Unmet
 
 _PERSISTS = 0.5  # seconds
 

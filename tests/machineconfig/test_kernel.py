@@ -9,7 +9,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machinery import generate_configuration, generate_secrets, parse_configuration
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tests.machineconfig.stacks import IN_FIELDS, OLD, raw, write
 from tests.versions import CONTRACT_1_13, DEFAULT
 

@@ -9,7 +9,7 @@ import yaml
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import generate_configuration
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, LIBRARIES
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, LIBRARIES
 from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, errors_and_warnings, raw, rendered, stack
 from tests.oracle.library import query_library
 from tests.versions import CONTRACT_1_13, DEFAULT

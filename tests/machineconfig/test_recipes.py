@@ -15,7 +15,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration
-from talos_stacks.restricted_secrets import restricted_uses
+from talos_stacks.migration.restricted_secrets import restricted_uses
 from tests.docs.examples import OTHER_FILE, RECIPES
 from tests.docs.pages import blocks
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warnings, raw, rendered, stack, write

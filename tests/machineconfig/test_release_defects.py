@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, SUPPORT, defects_of
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, SUPPORT, defects_of
 from tests.machineconfig.queries import findings_of
 from tests.versions import CONTRACT_1_13
 

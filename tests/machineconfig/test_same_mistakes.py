@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.contracts.parts import PARTS, part_of
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tests.machineconfig.stacks import IN_FIELDS, VARIANTS, raw, write
 from tests.versions import DEFAULT
 

@@ -9,9 +9,9 @@ from talos_stacks.machineconfig.impact import IMAGES, Impact, effects
 from talos_stacks.machineconfig.impact_table import impact_of
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, as_v1alpha1, locate_field, setting_of, value_at
 from talos_stacks.machinery import ConfigError, parse_configuration
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct
-from talos_stacks.releases.compatibility import NEWEST_TALOS
 from tests.machineconfig.stacks import rendered, stack
 from tests.versions import CONTRACT_1_13, DEFAULT
 

@@ -7,11 +7,11 @@ from functools import cache, partial
 
 from talos_stacks.clients.talos import client, stacked_etcd, tls
 from talos_stacks.clients.talos.api_transport import ApiTransport
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.progress import EventKind, ProgressEvent
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.machine_identity import MachineIdentity, Roster
-from talos_stacks.progress import EventKind, ProgressEvent
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from tests.memory_cluster import transport
 from tests.memory_cluster.calls import CallLog
 from tests.memory_cluster.connection import HANDLERS, MemoryConnection

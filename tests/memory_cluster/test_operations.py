@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.wipe import Wipe, wipe

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import httpx
 
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from tests.clients.kubernetes.server import status_response
 from tests.memory_cluster import etcd_gateway, kubernetes_api
 from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError

@@ -17,9 +17,9 @@ from tests.mutations.scope import EXCLUDED, KINDS, all_modules, modules_of
 
 pytestmark = pytest.mark.slow
 
-MODULE = "talos_stacks/utilities/masking.py"
+MODULE = "talos_stacks/core/masking.py"
 TESTS = """
-from talos_stacks.utilities.masking import add_secrets, mask_json
+from talos_stacks.core.masking import add_secrets, mask_json
 
 def test_strong():
     add_secrets(["a-long-secret-value"])
@@ -103,7 +103,7 @@ def test_every_exclusion_and_kind_names_something():
 def test_path_selects_a_module_or_a_whole_folder():
     assert modules_of(MODULE) == [MODULE]
     assert modules_of("talos_stacks/mask") == modules_of("talos_stacks/simulator") == []
-    assert "talos_stacks/health/workload/last_replicas.py" in modules_of("talos_stacks/health")
+    assert "talos_stacks/lifecycle/health/workload/last_replicas.py" in modules_of("talos_stacks/lifecycle/health")
 
 
 def test_record_serves_only_the_functions_that_it_has_watched(tmp_path, monkeypatch):

@@ -2,7 +2,7 @@
 
 import sys
 
-from talos_stacks.pulumi_cli.tools import ToolError
+from talos_stacks.engine.tools import ToolError
 from tests.oracle.library import RELEASES, program, skip_reason
 
 for release in RELEASES:

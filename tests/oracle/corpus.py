@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.generation import generate_args as arguments_of
 from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pki import generate_secrets
-from talos_stacks.releases.compatibility import LIBRARIES, NEWEST_TALOS, OLDEST_GENERATOR
+from talos_stacks.machinery.releases.compatibility import LIBRARIES, NEWEST_TALOS, OLDEST_GENERATOR
 from tests.machineconfig import golden as stacks
 from tests.machineconfig.stacks import DUAL
 from tests.machineconfig.stacks import stack as stack_of

@@ -13,10 +13,10 @@ from typing import Any, TypeAlias
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ToolError
-from talos_stacks.pulumi_cli.tools import cache_folder as built_programs
-from talos_stacks.pulumi_cli.tools.build import BuildPlan, build
-from talos_stacks.releases.compatibility import LIBRARIES
+from talos_stacks.engine.tools import ToolError
+from talos_stacks.engine.tools import cache_folder as built_programs
+from talos_stacks.engine.tools.build import BuildPlan, build
+from talos_stacks.machinery.releases.compatibility import LIBRARIES
 from tests.refused_modules import REASON, is_refused
 
 FOLDER = Path(__file__).parent

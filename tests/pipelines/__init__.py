@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.tools import Tool
+from talos_stacks.engine.tools import Tool
 
 ACTIONLINT = Tool(
     name="actionlint",

@@ -4,7 +4,7 @@ import os
 import sys
 from functools import partial
 
-from talos_stacks.pulumi_cli.tools import ToolError, ensure_tool
+from talos_stacks.engine.tools import ToolError, ensure_tool
 from tests.pipelines import ACTIONLINT
 from tests.pipelines.npm import gitlab_ci_local, renovate_validator
 

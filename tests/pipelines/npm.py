@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
+from talos_stacks.engine.tools import ToolError, cache_folder
 
 _HERE = Path(__file__).parent
 

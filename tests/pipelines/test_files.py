@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.tools import ensure_tool
+from talos_stacks.engine.tools import ensure_tool
 from tests.checkout import ROOT
+from tests.engine.scripts import script
 from tests.pipelines import ACTIONLINT
 from tests.pipelines.jobs import GITLAB_JOBS
-from tests.pulumi_cli.scripts import script
 
 WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".github/workflows").glob("*.yml")])
 

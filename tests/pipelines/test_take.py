@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
+from talos_stacks.engine.tools import PULUMI, ensure_tool
 from talos_stacks.topology import stackfile
 from tests.checkout import ROOT
 from tests.cli.hosts import serving

@@ -13,7 +13,8 @@ from talos_stacks.components.rollout.context import RolloutContext
 
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.spec import NodeTask, PriorState
 from talos_stacks.lifecycle.rollout.health import HealthProbe
@@ -23,7 +24,6 @@ from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutSchedule
 from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.topology import load
-from talos_stacks.utilities.once import Once
 from tests.e2e.support.small import small_cluster
 from tests.promises.scenario import TIMEOUT, Kind, node_names
 

@@ -13,8 +13,8 @@ from talos_stacks.clients.kubernetes.nodes import Node, nodes
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos import address_map as ways
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import load
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.project import Project
 from tests.real.settings import CONTROL_PLANES, NODES, Settings

@@ -17,9 +17,9 @@ import yaml
 
 from talos_stacks.cli.deployed import plugins
 from talos_stacks.cli.project.environment import link_environment
+from talos_stacks.engine.shims import write_language_host, write_script
+from talos_stacks.engine.tools import PULUMI, ensure_tool
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.shims import write_language_host, write_script
-from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from tests.real.expectations import expect
 from tests.real.proxmox.host import Host
 from tests.real.settings import Settings

@@ -9,8 +9,8 @@ from typing import Any
 import yaml
 
 from talos_stacks.findings import Finding, nearest
-from talos_stacks.releases.compatibility import kubernetes_upgrade_path_error, upgrade_path_error
-from talos_stacks.releases.versions import read_version
+from talos_stacks.machinery.releases.compatibility import kubernetes_upgrade_path_error, upgrade_path_error
+from talos_stacks.machinery.releases.versions import read_version
 from talos_stacks.topology import TopologyError, load
 from tests.checkout import ROOT
 from tests.real.proxmox import variables as proxmox

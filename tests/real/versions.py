@@ -3,7 +3,7 @@
 import sys
 from dataclasses import replace
 
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tests.versions import KUBERNETES, PREVIOUS_KUBERNETES, TALOS
 
 

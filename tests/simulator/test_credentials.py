@@ -2,8 +2,8 @@
 
 import json
 
-from talos_stacks.pulumi_cli.processes import wait_until
-from talos_stacks.pulumi_cli.shims import write_script
+from talos_stacks.engine.processes import wait_until
+from talos_stacks.engine.shims import write_script
 from talos_stacks.simulator.rehearsal.credentials import current_credentials
 from talos_stacks.simulator.run import Run
 

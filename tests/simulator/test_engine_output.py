@@ -2,8 +2,8 @@
 
 import pytest
 
-from talos_stacks import progress
 from talos_stacks.cli.output.progress.engine_output import EngineOutput, Event
+from talos_stacks.core import progress
 from tests.simulator.recorded import engine_events, parse
 
 

@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
-from talos_stacks.releases.versions import Contract
+from talos_stacks.engine.tools import ToolError, cache_folder
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import (
     KUBEADM,
     MINORS,
@@ -18,7 +18,7 @@ from talos_stacks.simulator.tools.kubernetes import (
     version_in,
 )
 from talos_stacks.simulator.tools.kubernetes.__main__ import main
-from tests.pulumi_cli.scripts import FAKE_GO, script
+from tests.engine.scripts import FAKE_GO, script
 
 V33, V34, V35 = (Contract(1, minor) for minor in (33, 34, 35))
 

@@ -10,7 +10,7 @@ from pathlib import PurePath
 from google.protobuf.message import Message
 
 from talos_stacks.clients.talos import Code
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from tests.memory_cluster.calls import Call, hang
 from tests.memory_cluster.cluster import MemoryCluster
 from tests.memory_cluster.errors import LostConnectionError, NotSentError, RpcError

@@ -7,7 +7,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 _PACKAGES = ("talos_stacks/", "components/")
-_RETRIES = ("talos_stacks/clients/talos/", "talos_stacks/health/polling.py")
+_RETRIES = ("talos_stacks/clients/talos/", "talos_stacks/lifecycle/health/polling.py")
 """The lines here are left out, so that a retry or a further poll has the site of the first attempt."""
 
 

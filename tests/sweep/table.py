@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.sweep.cluster import budget_forbids_eviction, has_last_replica, is_another_machine, peer_is_down
 from tests.sweep.judge import Operation

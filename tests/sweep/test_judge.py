@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos import Code, TalosError
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from tests.memory_cluster.errors import RpcError
 from tests.sweep.cluster import peer_is_down, populate
 from tests.sweep.faults import Kind

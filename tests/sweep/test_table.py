@@ -7,8 +7,8 @@ import pytest
 
 from talos_stacks.cli.main import parser
 from talos_stacks.clients.talos import Client
-from talos_stacks.lifecycle_provider.resources import RESOURCES
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine.plugin.resources import RESOURCES
 from tests.careless.commands import LEFT_OUT, leaf_parsers
 from tests.sweep.judge import Baseline
 from tests.sweep.sites import ROOT
@@ -24,8 +24,8 @@ NOT_SWEPT = {
 """The commands and resources that are not in the table, besides those that the careless operator leaves out."""
 NOT_REACHED = {
     "It runs only after a failure, so the faults lead to it": ("talos_stacks/lifecycle/node/early_config.py::unstage",),
-    "It needs a node without its images, as in health/test_pulling.py": (
-        "talos_stacks/health/pull_retry.py::_PullRetry._restart",
+    "It needs a node without its images, as in lifecycle/health/test_pulling.py": (
+        "talos_stacks/lifecycle/health/pull_retry.py::_PullRetry._restart",
     ),
     "It needs pods that mount the CA, as in lifecycle/rotation/test_pod_restart.py": (
         "talos_stacks/lifecycle/rotation/pod_restart.py::_advance",

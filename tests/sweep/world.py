@@ -16,9 +16,9 @@ import pytest
 
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import address_map
-from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle_provider.resources.base import Call
-from talos_stacks.progress import EventKind, ProgressEvent
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.progress import EventKind, ProgressEvent
+from talos_stacks.engine.plugin.resources.base import Call
 from tests.components.rollout.memory_program import STEP_ERRORS
 from tests.memory_cluster.clock import VirtualClock
 from tests.reports import request_report

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.topology.stackfile import CLUSTER, StackFileError
 from talos_stacks.topology.stackfile.document import StackDocument
 from talos_stacks.topology.stackfile.editing import edit_cluster

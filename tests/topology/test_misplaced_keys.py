@@ -7,9 +7,9 @@ import yaml
 
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.migration.validation import validate_stack
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms.scaleway.foundation import load_foundation
-from talos_stacks.validation import validate_stack
 from tests.topology.shifts import shifted_keys
 from tests.topology.stacks import HERE, ROOT, stack_files, stack_text
 

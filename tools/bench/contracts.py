@@ -3,7 +3,7 @@
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tools.bench import topologies
 from tools.bench.day_two_results import Rows
 from tools.bench.measurements import wall

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_KUBERNETES, DEFAULT_TALOS
 from talos_stacks.simulator.journal import Entry, JournalEvent, read
 from tools.bench import peer
 from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_overhead, upgrade_path_seconds

@@ -5,7 +5,7 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.simulator.journal import read
 from talos_stacks.simulator.rehearsal.replay import History
 from tools import ROOT

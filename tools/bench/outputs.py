@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import yaml
 
-from talos_stacks.pulumi_cli.stack import WITHOUT_CHECKPOINTS
+from talos_stacks.engine.stack import WITHOUT_CHECKPOINTS
 from tools import ROOT
 from tools.bench.day_two_results import Rows
 from tools.bench.stage import BenchLab, bench_lab

@@ -17,9 +17,9 @@ _SAMPLES_PER_RUN = 100
 """A long command is sampled less often, at this fraction of its time so far, because sampling competes for CPU."""
 _TICKS = os.sysconf("SC_CLK_TCK")
 _KINDS: tuple[tuple[str, str], ...] = (
-    ("pulumi_cli/language_host.py", "program"),
+    ("engine/language_host.py", "program"),
     ("pulumi-language-", "program"),
-    ("talos_stacks.lifecycle_provider", "lifecycle provider"),
+    ("talos_stacks.engine.plugin", "lifecycle provider"),
     ("talos_stacks.simulator.fake_providers", "plugin"),
     ("pulumi-resource-", "plugin"),
     ("talos_stacks.simulator.lab.simulation", "simulator"),

@@ -20,7 +20,7 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.revisions import tree
-from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
 from tools import ROOT
 from tools.bench import render_report
 from tools.bench.render_projects import TALHELPER_VERSIONS, cluster, write_project, write_talhelper_project

@@ -18,13 +18,13 @@ import yaml
 
 from talos_stacks.cli.deployed import running_configs as running
 from talos_stacks.cli.errors import CliError
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
-from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.simulator.machine.pki import CertificateAuthority
 from tools import ROOT
 from tools.bench.processes import CommandError

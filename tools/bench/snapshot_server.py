@@ -23,10 +23,10 @@ from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.clients.talos.framing import data_frames
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery.pki import SERVER_AUTH
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.machine.pki import CertificateAuthority, server_context
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _MESSAGE = 1024  # bytes of the snapshot
 _BURST = 32  # messages in one write: the 32 KiB buffer of Go's gRPC server

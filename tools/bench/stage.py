@@ -9,9 +9,9 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.engine.stack import WITHOUT_CHECKPOINTS
+from talos_stacks.engine.tools import PULUMI, ensure_tool
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.stack import WITHOUT_CHECKPOINTS
-from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.run import Run
 from tools import ROOT

@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.releases.compatibility import DEFAULT_VERSIONS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
 from tools import ROOT
 
 STACK = "bench"

@@ -5,9 +5,9 @@ import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from talos_stacks import component_arguments
-from talos_stacks.releases.compatibility import ETCD, FLANNEL, SUPPORT
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery import component_arguments
+from talos_stacks.machinery.releases.compatibility import ETCD, FLANNEL, SUPPORT
+from talos_stacks.machinery.releases.versions import Contract
 from tools.component_arguments.go_source import SourceError
 from tools.component_arguments.kubernetes import read_kubernetes
 from tools.component_arguments.standalone import read_etcd, read_flannel

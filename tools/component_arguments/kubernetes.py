@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from fnmatch import fnmatch
 from pathlib import Path
 
-from talos_stacks.component_arguments import GATE, PLUGIN
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.component_arguments import GATE, PLUGIN
+from talos_stacks.machinery.releases.versions import Contract
 from tools.component_arguments.go_source import (
     Module,
     SourceError,

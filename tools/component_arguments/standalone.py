@@ -2,8 +2,8 @@
 
 import re
 
-from talos_stacks.component_arguments import GATE
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.component_arguments import GATE
+from talos_stacks.machinery.releases.versions import Contract
 from tools.component_arguments.go_source import code_of, constants_in, download, flag_definitions, gate_definitions
 
 

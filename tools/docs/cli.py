@@ -7,9 +7,9 @@ from pathlib import Path
 
 from talos_stacks.cli import main
 from talos_stacks.cli.command_table import COMMAND_GROUPS, GROUP_PAGES
-from talos_stacks.pulumi_cli.recovery import recover
-from talos_stacks.pulumi_cli.saved_plans import plans
-from talos_stacks.pulumi_cli.tools import PULUMI
+from talos_stacks.engine.recovery import recover
+from talos_stacks.engine.saved_plans import plans
+from talos_stacks.engine.tools import PULUMI
 from tools import ROOT
 from tools.docs.formatting import link_to, sentence, table
 from tools.docs.help_text import help_blocks, subcommands

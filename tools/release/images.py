@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 
 from talos_stacks.clients.http_clients import blocking_client
-from talos_stacks.pulumi_cli.tools import ToolError
+from talos_stacks.engine.tools import ToolError
 
 DOCKER_HUB = "https://registry-1.docker.io"
 FILES = ("pipelines/gitlab.yml", "pipelines/operator.yaml", "tools/release/Dockerfile")

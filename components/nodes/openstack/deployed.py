@@ -10,7 +10,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.machinery.values import get
-from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal
+from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.openstack import PROVIDER
 

@@ -4,7 +4,7 @@ import re
 
 import pulumi
 
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology
 
 from .provider import open_session

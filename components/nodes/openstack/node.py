@@ -6,9 +6,9 @@ from functools import partial
 import pulumi
 from pulumi_openstack import blockstorage, compute, loadbalancer, networking
 
+from talos_stacks.core import tokens
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Path
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
 from ..direct import with_direct_change

@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 import pulumi
 from pulumi_openstack import compute, images
 
+from talos_stacks.core import tokens
 from talos_stacks.machineconfig import DiskImage
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
 from ...outputs.unknown import hide_substitutes

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 import pulumi
 from pulumi_openstack import networking
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
 from talos_stacks.machineconfig.security_groups import IngressRule, security_group_rules
 from talos_stacks.topology import MachineType, Node, Topology
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 from .deployed import DeployedResources
 from .provider import settings_of

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import get_args
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, ScsiController, interface_of
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name

@@ -4,9 +4,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.deployed.vm_identity import VmIdentity
+from talos_stacks.core import tokens
 from talos_stacks.machinery.values import get
-from talos_stacks.pulumi_state import Resource, StateIndex, tokens
+from talos_stacks.platforms.proxmox.vm_identity import VmIdentity
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL
 

@@ -8,7 +8,8 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.pulumi_state import Resource, StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import Resource, StateIndex
 
 from .disk_tags import WantedDisk
 from .drives import data_drive

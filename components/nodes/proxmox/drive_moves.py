@@ -6,7 +6,8 @@ interruption, the VM alone looks like one whose owner has put them apart, so ``P
 
 from collections.abc import Mapping, Sequence
 
-from talos_stacks.pulumi_state import Resource, StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Topology
 
 from .deployed import DeployedVm

@@ -3,13 +3,13 @@
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from talos_stacks.deployed.admin_credentials import admin_candidates
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health import etcd
-from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.health.quorum import majority
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.quorum import majority
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
+from talos_stacks.state.deployed import DeployedState
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,8 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import Resource, StateIndex
 
 _HOSTS, _BEGUN, _FINISHED = "hosts", "begunMigrations", "finishedMigration"
 

@@ -8,7 +8,7 @@ from pulumi_proxmoxve import download
 from talos_stacks.clients.image_factory import BUILD_SECONDS, FactoryError, ImageFactory
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.machineconfig import DiskImage
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node
 
 from ..base import PlatformArgs, image_seconds

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from talos_stacks.topology.platforms.proxmox.node import vm_tags
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, ReplacementRejected

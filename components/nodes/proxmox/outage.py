@@ -12,9 +12,9 @@ import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.findings import Finding, Location, join_names
-from talos_stacks.pulumi_state import StateIndex, StateResource
-from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage, stale_vms
-from talos_stacks.pulumi_state.vm_uuids import stale_uuids
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.host_outage import MANUAL, HostOutage, stale_vms
+from talos_stacks.state.vm_uuids import stale_uuids
 from talos_stacks.topology import ProxmoxNode
 
 from ...runtime.registry import current_program

@@ -7,10 +7,10 @@ from typing import TypeVar
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
-from talos_stacks.deployed.leaving_vms import LeavingVms
-from talos_stacks.platform_clients import platform_client, proxmox_login
-from talos_stacks.pulumi_cli.provider_credentials.credential_hints import credential_hints
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
+from talos_stacks.platforms.clients import platform_client, proxmox_login
+from talos_stacks.platforms.proxmox.leaving_vms import LeavingVms
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 from .deployed import DeployedVm

@@ -3,8 +3,8 @@
 import pulumi
 
 from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.vm_uuids import stale_uuids
+from talos_stacks.state import StateIndex
+from talos_stacks.state.vm_uuids import stale_uuids
 
 from ..base import PlatformArgs
 from .provider import settings_of

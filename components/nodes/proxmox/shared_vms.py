@@ -14,11 +14,11 @@ import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import Drive, ObservedVm
+from talos_stacks.engine.invocation import is_refreshing
 from talos_stacks.findings import NOTHING, Finding, Path
-from talos_stacks.pulumi_cli.invocation import is_refreshing
-from talos_stacks.pulumi_state import Resource, StateIndex
-from talos_stacks.pulumi_state.begun_update import needs_refresh
-from talos_stacks.pulumi_state.inputs import DISK_REVISION, disk_revision
+from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state.begun_update import needs_refresh
+from talos_stacks.state.inputs import DISK_REVISION, disk_revision
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, interface_of, key_of, serial_of
 

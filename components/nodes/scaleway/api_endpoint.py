@@ -5,9 +5,9 @@ import shlex
 import pulumi
 from pulumiverse_scaleway import loadbalancers
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.scaleway.rules import load_balancer_addresses
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 from ...outputs.unknown import derived
 from .deployed import Deployed

@@ -4,9 +4,10 @@ The new volume is a resource of its own. To replace the old one, Pulumi would ei
 has left the cluster, or could not return to the old volume after a drain has failed.
 """
 
-from talos_stacks.pulumi_cli.replace_targets import is_replacement_requested, replace_targets
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.volumes import current_volumes, successor_name, volume_generations
+from talos_stacks.core import tokens
+from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.state import StateIndex
+from talos_stacks.state.volumes import current_volumes, successor_name, volume_generations
 from talos_stacks.topology import ScalewayNode, Topology
 
 from .changes import is_created

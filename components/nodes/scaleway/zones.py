@@ -7,10 +7,11 @@ import pulumi
 
 from talos_stacks.clients.scaleway import Client
 from talos_stacks.clients.scaleway.instances import ScalewayInstance, get_server
-from talos_stacks.deployed.state import AppliedConfig
-from talos_stacks.deployed.zones import keeps_label
+from talos_stacks.core import tokens
 from talos_stacks.findings import Finding
-from talos_stacks.pulumi_state import Resource, StateIndex, tokens
+from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state.deployed import AppliedConfig
+from talos_stacks.state.running_zones import keeps_label
 from talos_stacks.topology import Topology
 
 from .deployed import Deployed

@@ -26,16 +26,16 @@ from talos_stacks.cli.project.keys import exposed_secrets, key_errors, key_warni
 from talos_stacks.cli.project.stack_order import check_stack_order
 from talos_stacks.cli.project.stackfile import IN_PROGRAM, StackFile, read
 from talos_stacks.cli.project.workflows import unguarded_workflows
+from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, Location, format_path, join_names, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.new_findings import by_node, finding_key, split_findings
+from talos_stacks.migration.validation import validate_stack
 from talos_stacks.project import ignored_stack_files
-from talos_stacks.pulumi_cli.console.hints import address_hints_to
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import StackFileError, project_file_errors
-from talos_stacks.validation import validate_stack
 
 _ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
 with its file, line, node, value and fix.

@@ -27,19 +27,20 @@ from talos_stacks.cli.output.terminal import colorize, print_progress, print_res
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed import destroy_checks
-from talos_stacks.deployed.destroy_resets import require_resets
-from talos_stacks.deployed.destroy_snapshot import DestroySnapshot
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import tokens
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.internal_variables import DEPLOYED_ROSTER, DESTROY
+from talos_stacks.engine.destroy import checks
+from talos_stacks.engine.destroy.resets import require_resets
+from talos_stacks.engine.destroy.snapshot import DestroySnapshot
+from talos_stacks.engine.launcher import Launch
+from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.provider_credentials.credentials import store_credentials
 from talos_stacks.findings import WARNING_PREFIX, join_names
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.internal_variables import DEPLOYED_ROSTER, DESTROY
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
-from talos_stacks.pulumi_cli.provider_credentials.credentials import store_credentials
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
-from talos_stacks.pulumi_state.own_program import destroyed_machines
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.own_program import destroyed_machines
 from talos_stacks.topology import Topology
 
 _ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
@@ -88,7 +89,7 @@ def run(options: argparse.Namespace) -> int:
 
 def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     topology = _load_topology(stack)
-    destroy_checks.reject_migration(topology)
+    checks.reject_migration(topology)
     ask_for_passphrase(stack.name, stack.folder)
     _recover_abandoned_run(stack, options)
     target = pulumi.pulumi_stack(stack)
@@ -96,9 +97,9 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         print_progress(f"==> {action}")
     exported = backend.decrypted_resources(stack)
     resources = StateIndex(exported)
-    deployed = destroy_checks.require_own_cluster(target, topology, resources)
+    deployed = checks.require_own_cluster(target, topology, resources)
     effects = list(_describe_effects(stack, resources, deployed))
-    outage = destroy_checks.require_removable(
+    outage = checks.require_removable(
         target, topology, resources, warn=_warn, may_be_unchecked=options.delete_unchecked_vms
     )
     resets = require_resets(target, topology, resources, deployed, _warn)
@@ -107,7 +108,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         effects += describe_leftovers(stack, exported)
     if deployed.has_imported_secrets or (topology and topology.imported):  # Two stacks may manage the same machines.
         effects += [f"{WARNING_PREFIX}{finding}" for finding in conflicts_with_other_stacks(stack)]
-    effects += destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
+    effects += checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
     snapshot = DestroySnapshot.of(target, topology, resources, deployed)
     if snapshot:
         effects.append(f"an etcd snapshot and the machine secrets are saved in {snapshot.target.storage.to} first")
@@ -115,9 +116,9 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
     if not options.yes:  # the question may have waited for hours
-        for warning in destroy_checks.require_access(target, resources, may_be_unchecked=options.delete_unchecked_vms):
+        for warning in checks.require_access(target, resources, may_be_unchecked=options.delete_unchecked_vms):
             _warn(warning)
-        destroy_checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
+        checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
         still_expected = require_resets(target, topology, resources, deployed, warn=lambda _: None)
         resets = replace(still_expected, answering=sorted({*resets.answering, *still_expected.answering}))
     require_unused_foundation(stack.name, resources)
@@ -131,7 +132,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
     environment = {
         DESTROY: stack.name,
-        DEPLOYED_ROSTER: destroy_checks.expected_machines(resources, deployed).text,
+        DEPLOYED_ROSTER: checks.expected_machines(resources, deployed).text,
         **resets.environment,
     }
     _run_pulumi(stack, _first_targets(topology, resources), environment, verbose=options.verbose)

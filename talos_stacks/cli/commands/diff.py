@@ -32,13 +32,13 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
 from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core.console.hints import address_hints
 from talos_stacks.findings import FindingsError, plural
-from talos_stacks.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machineconfig.provenance.causes import Cause, OriginsTable, cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
-from talos_stacks.pulumi_cli.console.hints import address_hints
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, stackfile
 
 _ABOUT = """Compare each node's running machine config with the one that your files produce now. You can also compare

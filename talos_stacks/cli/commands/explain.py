@@ -10,6 +10,8 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
 from talos_stacks.cli.output.terminal import colorize, print_json, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.secret_patterns import has_secret_object
+from talos_stacks.core.trees import map_strings, walk
 from talos_stacks.machineconfig.paths import (
     ConfigPath,
     Path,
@@ -27,8 +29,6 @@ from talos_stacks.machineconfig.redaction import is_hidden
 from talos_stacks.machineconfig.samples import SampledPaths
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
-from talos_stacks.utilities.secret_patterns import has_secret_object
-from talos_stacks.utilities.trees import map_strings, walk
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
 first. For a map or a list, every value in it is explained, including those that a patch deleted.

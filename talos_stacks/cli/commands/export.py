@@ -14,14 +14,14 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core.organization import qualify
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_cli.organization import qualify
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 README = "README.md"

@@ -8,11 +8,11 @@ from talos_stacks.cli.commands.recover.cordons import uncordon
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.environment import restore_environment
+from talos_stacks.core.organization import StackName, use_organization
+from talos_stacks.engine import command
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.project import find_project
 from talos_stacks.project.manual import restore_manual
-from talos_stacks.pulumi_cli import command
-from talos_stacks.pulumi_cli.organization import StackName, use_organization
-from talos_stacks.pulumi_cli.stack import PulumiStack
 
 _ABOUT = """Run Pulumi with your own backend and credentials, even if it is not on PATH. Use this for what
 talos-stacks has no command for, such as logging in to a backend or setting a secret. For Pulumi's own help, run

@@ -14,11 +14,11 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
-from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.findings import did_you_mean, plural
 from talos_stacks.lifecycle.rollout.cni_switch import CniSwitch
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
+from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements
 
 _ABOUT = """Drain and reboot nodes as a rollout does. Control plane nodes go one at a time, and only if etcd keeps
 quorum. The workers follow zone by zone.

@@ -24,6 +24,7 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.cli.second_core import computing
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
@@ -32,7 +33,6 @@ from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.machineconfig.provenance.origins import SectionOrigins, origins_table
 from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.utilities.sharing import once_per_object
 
 _ABOUT = """Write each node's rendered patches and final machine config to a directory, and remove the obsolete files
 of an earlier rendering there. This needs no Pulumi, credentials or network access.

@@ -15,9 +15,10 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.internal_variables import WITHOUT_ETCD
-from talos_stacks.pulumi_state import DeployedCluster, StateIndex, tokens
-from talos_stacks.pulumi_state.own_program import lacks_cluster
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import WITHOUT_ETCD
+from talos_stacks.state import DeployedCluster, StateIndex
+from talos_stacks.state.own_program import lacks_cluster
 
 _ABOUT = """Erase a node's machine, including its local data, and give the node a new one with the same name and
 address. Like `up`, this shows the plan and asks for confirmation. All other pending changes are applied in the same

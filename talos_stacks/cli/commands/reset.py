@@ -18,14 +18,14 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
-from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import warn
+from talos_stacks.lifecycle.health.polling import warn
 from talos_stacks.lifecycle.node.direct_route import without_direct_route
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node, require_response
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure
+from talos_stacks.lifecycle.updates.comparison import Requirements
 from talos_stacks.topology import Migration, Node, Topology
 
 _ABOUT = """Erase a node's system partitions, including the local volumes in /var, and remove the node from the

@@ -5,13 +5,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.core.console.hints import address_hints
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.change_text import SIGNS, format_change, is_redacted
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.immutable_fields import ImmutableChange
 from talos_stacks.machineconfig.provenance.causes import Cause
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.pulumi_cli.console.hints import address_hints
 
 _COLORS = {"removed": "red", "changed": "yellow", "added": "green"}
 

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Any
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed.talos_platforms import on_machine_platforms
-from talos_stacks.deployed.zones import in_machine_zones
+from talos_stacks.core.masking import add_secrets
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError
 from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
@@ -35,11 +34,12 @@ from talos_stacks.machineconfig.samples import (
 )
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
+from talos_stacks.state.running_zones import in_machine_zones
+from talos_stacks.state.talos_platforms import on_machine_platforms
 from talos_stacks.topology import Node
-from talos_stacks.utilities.masking import add_secrets
 
 if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
-    from talos_stacks.deployed.state import DeployedState
+    from talos_stacks.state.deployed import DeployedState
 
 
 @dataclass(frozen=True)
@@ -79,7 +79,7 @@ class PreparedStack:
 
     def with_secrets(self, state: "DeployedState") -> "PreparedStack":
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
-        from talos_stacks.deployed.kept_behavior import with_kept_behavior  # imports the slow checks
+        from talos_stacks.state.kept_behavior import with_kept_behavior  # imports the slow checks
 
         add_secrets(state.config.values())
         if errors := tuple(_secret_errors(self.plan, state)):

@@ -16,29 +16,21 @@ from talos_stacks.cli.deployed import labs
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.findings import parse_path
-from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli import stack_errors
-from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.passphrase import (
+from talos_stacks.core.organization import qualify
+from talos_stacks.engine import stack_errors
+from talos_stacks.engine.passphrase import (
     PASSPHRASE,
     ask_for_passphrase,
     empty_passphrase,
     has_passphrase,
     reject_new_empty_passphrase,
 )
-from talos_stacks.pulumi_cli.stack import (
-    PulumiError,
-    PulumiStack,
-    Result,
-    is_cloud,
-    parse_json,
-    project_folder,
-    run_pulumi,
-)
-from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
-from talos_stacks.pulumi_cli.tools.settings import requires_pinned_pulumi
-from talos_stacks.pulumi_state import Resource
+from talos_stacks.engine.stack import PulumiError, PulumiStack, Result, is_cloud, parse_json, project_folder, run_pulumi
+from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool, find_tool
+from talos_stacks.engine.tools.settings import requires_pinned_pulumi
+from talos_stacks.findings import parse_path
+from talos_stacks.project import PROJECT
+from talos_stacks.state import Resource
 
 if TYPE_CHECKING:
     from talos_stacks.cli.project.stackfile import StackFile
@@ -214,7 +206,7 @@ def pulumi_executable() -> Path:
 
 def is_updating(stack: StackRef) -> bool:
     """Return whether a process that may still run holds the stack's lock. False if only Pulumi can read the lock."""
-    from talos_stacks.pulumi_cli.lock_holders import current_holders  # slow to import, and rarely needed
+    from talos_stacks.engine.lock_holders import current_holders  # slow to import, and rarely needed
 
     holders = current_holders(PulumiStack(pulumi_executable(), stack.name, stack.folder))
     return any(holder.is_alive() is not False for holder in holders)

@@ -16,21 +16,21 @@ from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.deployed.comparison import Aspect, Requirements, compare
-from talos_stacks.deployed.roster import desired_roster, recorded_roster
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.deployed.zones import with_machine_zones
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.machine_identity import Roster
 from talos_stacks.findings import join_names
-from talos_stacks.health.identity import find_proven, find_wrong_machines
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.identity import find_proven, find_wrong_machines
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import possible_members
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.machine_identity import Roster
+from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements, compare
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.project.release import describe_newer_state
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.roster import desired_roster, recorded_roster
+from talos_stacks.state.running_zones import with_machine_zones
 from talos_stacks.topology import Node, Topology, TopologyError, load
 
 T = TypeVar("T")

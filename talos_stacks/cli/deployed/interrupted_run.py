@@ -7,9 +7,9 @@ from collections.abc import Callable
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_state import StateResource
+from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
+from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.state import StateResource
 
 Operations = list[dict[str, Any]]
 

@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
-from talos_stacks.health.polling import Report
+from talos_stacks.lifecycle.health.polling import Report
 from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
-from talos_stacks.platform_clients import pool_login
+from talos_stacks.platforms.clients import pool_login
 from talos_stacks.topology import Node
 
 

@@ -9,8 +9,8 @@ from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import CredentialsError, kubernetes
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
+from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.state.deployed import DeployedState
 
 Objects = Sequence[Mapping[str, Any]]
 _CLOUD_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"

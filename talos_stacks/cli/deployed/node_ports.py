@@ -10,10 +10,10 @@ from talos_stacks.cli.output.terminal import warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
+from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import forwarded_addresses
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 
 def has_closed_ports(topology: Topology) -> bool:
@@ -25,7 +25,7 @@ def can_reach_nodes(stack: StackFile, topology: Topology) -> bool:
     """Return whether the route to the nodes needs no ports, or this command has opened them."""
     if not has_closed_ports(topology):
         return True
-    from talos_stacks.pulumi_cli.ports.port_access import is_keeping_ports  # slow to import
+    from talos_stacks.engine.ports.port_access import is_keeping_ports  # slow to import
 
     return is_keeping_ports(stack.name)
 
@@ -53,9 +53,9 @@ def reaching_nodes(stack: StackFile, topology: Topology) -> Iterator[None]:
         yield
         return
     from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack  # these are slow to import
-    from talos_stacks.pulumi_cli.ports.port_access import open_ports
-    from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
-    from talos_stacks.pulumi_cli.stack import PulumiError
+    from talos_stacks.engine.ports.port_access import open_ports
+    from talos_stacks.engine.ports.port_forwards import Purpose
+    from talos_stacks.engine.stack import PulumiError
 
     ask_for_passphrase(stack.name, stack.folder)
     with as_cli_error(), ExitStack() as cleanup:

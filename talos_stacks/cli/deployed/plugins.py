@@ -5,7 +5,7 @@ import shutil
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.tools.plugins import PLUGINS, plugin_cache
+from talos_stacks.engine.tools.plugins import PLUGINS, plugin_cache
 
 PACKAGES = {plugin.name: plugin.distribution for plugin in PLUGINS}
 """The Python SDK of each provider. Its version determines the plugin's version."""

@@ -11,16 +11,16 @@ from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli import migrations
-from talos_stacks.pulumi_cli.command import NODE_COMMANDS
-from talos_stacks.pulumi_cli.flags import flag_names
-from talos_stacks.pulumi_cli.launcher import Launch, Runner
-from talos_stacks.pulumi_cli.lock_holders import require_unlocked
-from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
-from talos_stacks.pulumi_cli.ports import port_access, port_forwards
-from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, prepare_launch
+from talos_stacks.core.organization import qualify
+from talos_stacks.engine import migrations
+from talos_stacks.engine.command import NODE_COMMANDS
+from talos_stacks.engine.flags import flag_names
+from talos_stacks.engine.launcher import Launch, Runner
+from talos_stacks.engine.lock_holders import require_unlocked
+from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.ports import port_access, port_forwards
+from talos_stacks.engine.ports.port_forwards import Purpose
+from talos_stacks.engine.stack import PulumiError, PulumiStack, prepare_launch
 from talos_stacks.topology.node_ranges import mapping
 
 _NO_VARIABLES: Mapping[str, str] = {}

@@ -9,8 +9,9 @@ import json
 from datetime import UTC, datetime
 
 from talos_stacks.cli.output.terminal import warn
-from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine.stack import PulumiStack, combined_output
+from talos_stacks.state import StateIndex
 
 _RECENT_UPDATES = 100
 

@@ -8,11 +8,11 @@ from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.polling import Report
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.health.polling import Report
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.program_report.model import OpenRecord
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.report.model import OpenRecord
 from talos_stacks.topology import Topology, TopologyError, load
 
 
@@ -20,7 +20,7 @@ def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Re
     """Return the state with what that update has done. With ``report``, wait for its nodes. Raises CliError."""
     if not deployed.begun.targets:
         return deployed
-    from talos_stacks.deployed.catch_up import catch_up  # slow to import
+    from talos_stacks.lifecycle.updates.catch_up import catch_up  # slow to import
 
     use_routes(topology)
     return run_async(lambda: catch_up(deployed, topology, deployed.credentials, report))

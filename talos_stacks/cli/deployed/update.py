@@ -14,16 +14,16 @@ from typing import IO
 from talos_stacks.cli.output import progress
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.internal_variables import RELAYS_MESSAGES
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.internal_variables import RELAYS_MESSAGES
+from talos_stacks.core.masking import mask
+from talos_stacks.core.private_keys import redact_keys
+from talos_stacks.engine.launcher import Launch
+from talos_stacks.engine.signals import shell_code
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
-from talos_stacks.program_report import ProgramReport, ReportError, ReportFile, report_file
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.signals import shell_code
-from talos_stacks.utilities.masking import mask
-from talos_stacks.utilities.private_keys import redact_keys
+from talos_stacks.state.report import ProgramReport, ReportError, ReportFile, report_file
 
-PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.pulumi_cli")
+PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.engine")
 """Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
 _KEPT_LOGS = 20
 _STOPPING = "Stopping; wait while Pulumi saves the state. Press Ctrl-C again to stop at once."

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.pulumi_cli.console.wrapping import terminal_size
+from talos_stacks.core.console.wrapping import terminal_size
 
 _GAP = "  "
 

@@ -8,11 +8,11 @@ import sys
 from collections.abc import Container, Iterator
 from typing import IO
 
-from talos_stacks.pulumi_cli.console.hints import address_hints
-from talos_stacks.pulumi_cli.console.text_encoding import as_utf8, is_utf8
-from talos_stacks.pulumi_cli.console.wrapping import wrap, write_message
-from talos_stacks.utilities.masking import mask_json, unmasked
-from talos_stacks.utilities.trees import map_strings
+from talos_stacks.core.console.hints import address_hints
+from talos_stacks.core.console.text_encoding import as_utf8, is_utf8
+from talos_stacks.core.console.wrapping import wrap, write_message
+from talos_stacks.core.masking import mask_json, unmasked
+from talos_stacks.core.trees import map_strings
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")

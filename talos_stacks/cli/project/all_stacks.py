@@ -18,11 +18,11 @@ from talos_stacks.machineconfig.layers import (
     patch_files_in,
 )
 from talos_stacks.machineconfig.model import project_path
+from talos_stacks.migration.validation import find_conflicts
 from talos_stacks.project import stack_names
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.claims import duplicate_claims
 from talos_stacks.topology.stackfile import StackFileError
-from talos_stacks.validation import find_conflicts
 
 _TARGETS_NODES = re.compile(
     r"\.data\b|\b(?:node|cluster)\.(?:name|zone|image|address)\s*(?:[=!]=|\.|\b(?:not\s+)?in\b)"

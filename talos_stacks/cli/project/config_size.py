@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from typing import Any
 
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Location
 from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile.values import is_encrypted
-from talos_stacks.utilities import limits
 
 _LISTED_VALUES = 3
 _ENCRYPTION_OVERHEAD = 64

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.engine.passphrase import empty_passphrase, given_passphrase
 from talos_stacks.findings import NOTHING, Finding, nearest, secret_placeholder
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.migration.restricted_secrets import program_credentials
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.passphrase import empty_passphrase, given_passphrase
-from talos_stacks.restricted_secrets import program_credentials
 from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, RECOVERED_SECRETS_KEY, SNAPSHOT_IDENTITY_KEY

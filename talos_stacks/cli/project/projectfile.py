@@ -4,12 +4,12 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.core import limits
 from talos_stacks.findings import Location
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 from talos_stacks.topology.stackfile.values import keys_of
-from talos_stacks.utilities import limits
 
 FILE = "Pulumi.yaml"
 _RUNTIME = "python"

@@ -11,7 +11,7 @@ from typing import Any
 from talos_stacks.clients.http_clients import node_client
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.talos.api_transport import ApiTransport
-from talos_stacks.utilities.masking import masked_line
+from talos_stacks.core.masking import masked_line
 
 _MAX_MESSAGE = 400  # characters
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import probe_pods
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.controllers import controllers_of
@@ -16,6 +15,7 @@ from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import tolerates
 from talos_stacks.clients.kubernetes.pods import is_active, is_failing, is_finished, is_ready, pods_on
+from talos_stacks.core import progress
 from talos_stacks.findings import join_names, plural
 
 FindWorkloads = Callable[[], Awaitable[Set[Reference]]]

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.machinery.releases.versions import ImageRef
 
 _NAMES = ("kube-vip", "kube-vip-iptables")
 _TRUE = ("true", "t", "1")

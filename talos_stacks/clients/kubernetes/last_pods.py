@@ -10,12 +10,12 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.events import last_warning
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.pods import Pod, describe, is_active, is_failing, is_serving, is_unschedulable
+from talos_stacks.core import progress
 
 _LONGEST_DELAY = 120.0  # seconds
 

@@ -6,7 +6,7 @@ The map is global to the process, like a routing table: every connection to a no
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 
 @dataclass(frozen=True)

@@ -40,8 +40,8 @@ from talos_stacks.clients.talos.models import (
     Version,
     WipeMode,
 )
-from talos_stacks.machine_identity import MachineIdentity, Roster
-from talos_stacks.utilities.ports import TALOS_API_PORT
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
+from talos_stacks.core.ports import TALOS_API_PORT
 
 _SCHEMATIC, _MODULES = "schematic", "modules.dep"
 """Image layers that are not extensions: one holds the schematic ID, the other lists kernel modules."""

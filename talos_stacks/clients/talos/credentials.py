@@ -8,7 +8,7 @@ from functools import cached_property
 from talos_stacks.clients.talos import tls
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
-from talos_stacks.machine_identity import Roster
+from talos_stacks.core.machine_identity import Roster
 
 
 @dataclass(frozen=True)

@@ -23,7 +23,7 @@ from talos_stacks.clients.talos.gen import (
     storage_pb2,
 )
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
-from talos_stacks.machine_identity import MachineIdentity
+from talos_stacks.core.machine_identity import MachineIdentity
 
 _MAX_KUBECONFIG = 1 << 20  # bytes
 _LAST_LINES = 3

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 
 from grpclib.const import Status
 
-from talos_stacks.machine_identity import MANUAL
-from talos_stacks.utilities.masking import mask
-from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN, PEM_BLOCK, replace_encoded
+from talos_stacks.core.machine_identity import MANUAL
+from talos_stacks.core.masking import mask
+from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN, PEM_BLOCK, replace_encoded
 
 Code = Status  # gRPC status codes
 

@@ -11,7 +11,7 @@ import yaml
 
 from talos_stacks.clients.talos import address_map, https, tls
 from talos_stacks.clients.talos.errors import CredentialsError
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 
 _SafeLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # every gate reads a kubeconfig of each control plane
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.component_arguments import Setting, settings_of
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.machinery.component_arguments import Setting, settings_of
+from talos_stacks.machinery.releases.versions import ImageRef
 
 _FastLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 """For reading, which an upgrade does in every poll. Its positions are not always indexes into the text."""

@@ -11,7 +11,7 @@ from talos_stacks.clients.talos import address_map, kubernetes
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.stacked_etcd import StackedEtcd
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 T = TypeVar("T")
 

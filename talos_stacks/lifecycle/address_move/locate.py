@@ -7,11 +7,11 @@ from typing import NoReturn
 
 from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet, in_maintenance
-from talos_stacks.health.polling import WaitOptions, poll_until
-from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machineconfig.address_move import has_static_address

@@ -16,10 +16,10 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError, etcd_d
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import Condition, Unmet
-from talos_stacks.health.identity import require_own_member
-from talos_stacks.health.polling import WaitOptions, label, wait, warn
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
+from talos_stacks.lifecycle.health.conditions import Condition, Unmet
+from talos_stacks.lifecycle.health.identity import require_own_member
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, wait, warn
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import KeyPair, client_certificate, parse_configuration
 

@@ -9,20 +9,20 @@ from collections.abc import Sequence
 from dataclasses import replace
 from urllib.parse import urlsplit
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Credentials, address_map
 from talos_stacks.clients.talos.hardware import read_addresses
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import Condition, Unmet, healthy_node
-from talos_stacks.health.etcd_alarms import active_alarms
-from talos_stacks.health.lease import renewal_timeout
-from talos_stacks.health.polling import WaitOptions, label, wait, warn
-from talos_stacks.health.try_mode import trial_end
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.locate import Location
 from talos_stacks.lifecycle.address_move.peer_url import UPDATE_SECONDS, PeerUrl
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
 from talos_stacks.lifecycle.address_move.trial import AddressTrial, StagingTrial
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import Condition, Unmet, healthy_node
+from talos_stacks.lifecycle.health.etcd_alarms import active_alarms
+from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, wait, warn
+from talos_stacks.lifecycle.health.try_mode import trial_end
 from talos_stacks.lifecycle.node import config_trial
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.lease_reader import LeaseReader

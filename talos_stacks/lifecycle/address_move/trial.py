@@ -3,9 +3,9 @@
 from collections.abc import Awaitable, Callable
 
 from talos_stacks.clients.talos import ApplyMode, Client, Credentials
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.address_move.spec import Move
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial
 
 

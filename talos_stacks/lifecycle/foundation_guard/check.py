@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from urllib.parse import urlencode
 
 from talos_stacks.clients.scaleway import ScalewayError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names, plural
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
-from talos_stacks.platform_clients import ScalewayLogin, platform_client
+from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 
 
 async def count_addresses(network: str, secret_key: str, project: str) -> Counter[str]:

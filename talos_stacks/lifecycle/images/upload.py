@@ -19,8 +19,8 @@ from talos_stacks.clients.object_store import (
     upload_options,
     with_proxy_rules,
 )
-from talos_stacks.health.polling import report_heartbeats
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import report_heartbeats
 from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
 from talos_stacks.lifecycle.images.spec import ImageFile
 

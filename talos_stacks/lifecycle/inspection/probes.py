@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from talos_stacks.clients.talos import Client, hardware
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.system import read_security_state
-from talos_stacks.health.manifest_status import manifest_faults
+from talos_stacks.lifecycle.health.manifest_status import manifest_faults
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, select_disks
 from talos_stacks.lifecycle.inspection.fault import Fault
 from talos_stacks.lifecycle.inspection.growth import find_room

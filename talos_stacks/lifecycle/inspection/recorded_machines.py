@@ -15,8 +15,8 @@ from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.hardware import is_physical, mac_address, read_links
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.system import read_identity
-from talos_stacks.health.polling import WaitOptions, poll_until
-from talos_stacks.health.unmet import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.servers.steps import identifiers
 from talos_stacks.project.inventory import Record, file_name, read_records
 from talos_stacks.topology import Topology

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from talos_stacks.clients.kubernetes import Client, nodes, pods
 from talos_stacks.clients.kubernetes.kube_vip import read_kube_vip
 from talos_stacks.clients.kubernetes.pods import Pod
-from talos_stacks.health.conditions import Unmet
+from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 _STABLE_SECONDS = 10.0

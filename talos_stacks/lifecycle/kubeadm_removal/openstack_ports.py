@@ -6,9 +6,9 @@ from http import HTTPStatus
 from typing import Any, TypeVar
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.marker import PoolMember
 from talos_stacks.lifecycle.node.spec import NodeRef
 

@@ -4,7 +4,7 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success, server_fault
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 
 _OFF = frozenset({"SHUTOFF", "SHELVED", "SHELVED_OFFLOADED", "SOFT_DELETED", "DELETED"})
 

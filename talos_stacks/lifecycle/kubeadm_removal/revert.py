@@ -3,15 +3,15 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health import etcd
-from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.polling import Report, WaitOptions, warn
-from talos_stacks.health.probes import COMMAND_PROBE
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, warn
+from talos_stacks.lifecycle.health.probes import COMMAND_PROBE
 from talos_stacks.lifecycle.kubeadm_removal.marker import (
     REMOVAL,
     PoolMember,
@@ -25,8 +25,8 @@ from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon, poll_api
 from talos_stacks.lifecycle.node.recovery_record import records_on
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.platform_clients import UntrustedError, platform_client
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.platforms.clients import UntrustedError, platform_client
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import KubeadmNode, Topology
 
 _REJOIN = "to go back, reinstall the machine and join it again (docs/reference/kubeadm-migration.md#go-back)"

@@ -3,14 +3,14 @@
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Report, WaitOptions, poll_until
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, poll_until
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.kubeadm_removal.kube_vip import KubeVipProbe
 from talos_stacks.lifecycle.kubeadm_removal.marker import removal_annotation
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
@@ -22,7 +22,7 @@ from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperab
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context, poll_api
 from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.platform_clients import CHECKED_BY_PROGRAM, platform_client
+from talos_stacks.platforms.clients import CHECKED_BY_PROGRAM, platform_client
 
 _QUORUM_HINT = "restore quorum first; see `etcdctl endpoint status --cluster` on each control plane"
 _UNIDENTIFIED_HINT = (

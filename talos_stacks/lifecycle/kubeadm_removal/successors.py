@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 from talos_stacks.clients.kubernetes import Client, Node, nodes
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.polling import WaitOptions, warn
-from talos_stacks.health.unmet import Unmet
-from talos_stacks.health.workload.spec import SKIP, is_skipped
+from talos_stacks.lifecycle.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.kubeadm_removal.labels import copy_labels
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.pod_network import wait_for_pod_network

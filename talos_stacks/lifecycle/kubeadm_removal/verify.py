@@ -3,8 +3,8 @@
 from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.talos import CredentialsError, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 _SECRETS = "/api/v1/namespaces/kube-system/secrets"

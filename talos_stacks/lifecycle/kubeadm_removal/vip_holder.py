@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 
 from talos_stacks.clients.talos import https
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 
 
 async def find_vip_holder(vip: str, addresses: Sequence[str]) -> str | None:

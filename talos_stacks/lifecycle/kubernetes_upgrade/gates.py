@@ -6,15 +6,15 @@ from dataclasses import replace
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, PROXY, Component, tag
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import vip
-from talos_stacks.health.conditions import KUBELET as KUBELET_HEALTHY
-from talos_stacks.health.conditions import RUNS_KUBERNETES, Unmet, first_unmet
-from talos_stacks.health.polling import WaitOptions, wait
+from talos_stacks.lifecycle.health import vip
+from talos_stacks.lifecycle.health.conditions import KUBELET as KUBELET_HEALTHY
+from talos_stacks.lifecycle.health.conditions import RUNS_KUBERNETES, Unmet, first_unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, wait
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machineconfig.impact import effect_of_image
-from talos_stacks.releases.versions import KUBELET_VARIANTS, read_version
+from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, read_version
 
 
 class Gates:

@@ -8,16 +8,16 @@ from talos_stacks.clients.kubernetes.deprecated import requested_removed_apis, s
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.kubernetes_images import arguments, images, tag
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import WORKER, control_plane_checks
-from talos_stacks.health.polling import WaitOptions, label, not_ready
-from talos_stacks.health.pulling import LATER_CHANGES_HINT
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import WORKER, control_plane_checks
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, not_ready
+from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.releases.compatibility import SUPPORT, kubernetes_upgrade_path_error
-from talos_stacks.releases.kubernetes_removals import removed_in, resources_removed_by
-from talos_stacks.releases.versions import Contract, parse_tag
+from talos_stacks.machinery.releases.compatibility import SUPPORT, kubernetes_upgrade_path_error
+from talos_stacks.machinery.releases.kubernetes_removals import removed_in, resources_removed_by
+from talos_stacks.machinery.releases.versions import Contract, parse_tag
 
 
 class Preflight:

@@ -6,7 +6,6 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import cached_property, partial
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import (
@@ -20,11 +19,12 @@ from talos_stacks.clients.talos.kubernetes_images import (
     with_image,
 )
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet, in_maintenance
-from talos_stacks.health.polling import Report, WaitOptions, all_of, label, poll_until, report_heartbeats
-from talos_stacks.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
-from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, all_of, label, poll_until, report_heartbeats
+from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
+from talos_stacks.lifecycle.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight

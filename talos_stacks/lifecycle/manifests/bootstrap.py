@@ -2,13 +2,13 @@
 
 from collections.abc import Mapping
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import Report
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.polling import Report
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.run import format_reasons, retry_with_api
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests

@@ -8,13 +8,13 @@ from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.manifests import declared, describe_manifest, name_of
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.manifest_status import unloaded_manifests
-from talos_stacks.health.polling import WaitOptions, all_of, poll_until
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.manifest_status import unloaded_manifests
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.releases.talos_features import has_manifest_inventory
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.talos_features import has_manifest_inventory
+from talos_stacks.machinery.releases.versions import parse_tag
 
 
 @dataclass(frozen=True)

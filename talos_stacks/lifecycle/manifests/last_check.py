@@ -6,9 +6,9 @@ from contextlib import suppress
 from talos_stacks.clients.kubernetes import Client, rollouts
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.workload.spec import is_skipped
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import Applier
 from talos_stacks.lifecycle.manifests.run import ROLLOUTS, format_reasons, retry_with_api

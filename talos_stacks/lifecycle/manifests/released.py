@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from talos_stacks.clients.kubernetes import Client, inventory
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos.manifests import name_of
-from talos_stacks.health.manifest_status import is_built_in
+from talos_stacks.lifecycle.health.manifest_status import is_built_in
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, secret_references
 from talos_stacks.lifecycle.manifests.spec import Manifests
 

@@ -5,15 +5,15 @@ from collections.abc import Awaitable, Callable, Container, Mapping, Sequence, S
 from contextlib import suppress
 from typing import Any
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.manifests import name_of
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Report, WaitOptions, warn
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references

@@ -8,15 +8,15 @@ import json
 from collections import defaultdict
 from collections.abc import Collection
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, inventory, managers
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.manifests import name_of
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import Report, WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests
 from talos_stacks.lifecycle.manifests.run import MANUAL, format_reasons, retry_with_api

@@ -9,7 +9,7 @@ from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.gitops import deploying_tool
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import all_of
+from talos_stacks.lifecycle.health.polling import all_of
 
 HANDOVER = "docs/how-to/manifests.md#hand-over-to-gitops"
 _SHARED_KINDS = ("Namespace", "CustomResourceDefinition")

@@ -3,19 +3,19 @@
 Left to the apply, Talos would reboot at once with all pods on the node, or from 1.14 on not reboot at all.
 """
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.installation import unattended_installation
-from talos_stacks.health.polling import WaitOptions, poll_until
-from talos_stacks.health.probes import NODE_PROBE
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.installation import unattended_installation
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
-from talos_stacks.releases.versions import Version, parse_tag
+from talos_stacks.machinery.releases.versions import Version, parse_tag
 
 
 class ConfigChange:

@@ -8,8 +8,8 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.health.unmet import Unmet
-from talos_stacks.health.workload.baseline import Baseline, Loss
+from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.health.workload.baseline import Baseline, Loss
 from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord
 from talos_stacks.lifecycle.node.spec import NodeRef
 

@@ -9,10 +9,10 @@ from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, ad
 from talos_stacks.clients.talos.errors import ProxiedError
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.clients.talos.route_search import is_unroutable
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import label
+from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _TIMEOUT = 3.0  # seconds
 _NEIGHBORS = 3

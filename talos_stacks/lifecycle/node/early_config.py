@@ -7,7 +7,7 @@ import contextlib
 
 from talos_stacks.clients.talos import ApplyMode, Credentials, TalosError
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 
 MARK = "# talos-stacks: applied ahead of the state\n"
 

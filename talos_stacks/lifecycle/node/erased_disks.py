@@ -4,8 +4,8 @@ from collections.abc import Collection, Mapping, Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health.probes import ONE_TRY
-from talos_stacks.health.workload.erased_disks import LonghornDisks
+from talos_stacks.lifecycle.health.probes import ONE_TRY
+from talos_stacks.lifecycle.health.workload.erased_disks import LonghornDisks
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

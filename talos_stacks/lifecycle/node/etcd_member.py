@@ -3,15 +3,15 @@
 import contextlib
 from dataclasses import replace
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
-from talos_stacks.health import etcd, etcd_alarms, quorum, vip
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.identity import require_own_member
-from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health import etcd, etcd_alarms, quorum, vip
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.identity import require_own_member
+from talos_stacks.lifecycle.health.members import EtcdCluster, MemberState, NodeView
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.node.spec import NodeTask
 
 _TRANSIENT = ("unhealthy cluster", "not enough started members", "no leader", "server stopped")

@@ -4,11 +4,11 @@ import contextlib
 from collections.abc import Collection, Mapping
 from functools import partial
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError, hardware
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Report, WaitOptions, poll_until
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.inspection.growth import VolumeRoom, find_room
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import NodeOutage

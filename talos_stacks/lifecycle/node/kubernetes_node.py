@@ -8,7 +8,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
 from talos_stacks.clients.kubernetes.drain import has_workload_pods, is_unmanaged, pods_to_evict
 from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
@@ -17,9 +16,11 @@ from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.health.missing_api import explain_missing_api
-from talos_stacks.health.polling import (
+from talos_stacks.lifecycle.health.missing_api import explain_missing_api
+from talos_stacks.lifecycle.health.polling import (
     BRIEF_OUTAGE,
     FAST_BACKOFF,
     Backoff,
@@ -29,19 +30,18 @@ from talos_stacks.health.polling import (
     poll_until,
     warn,
 )
-from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
-from talos_stacks.health.unmet import Unknown, Unmet
-from talos_stacks.health.workload.erased_disk_watch import ErasedDiskWatch
-from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
-from talos_stacks.health.workload.presets import find_checks
-from talos_stacks.health.workload.probe import WorkloadProbe
-from talos_stacks.health.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.probes import NO_RETRY, QUICK_PROBE
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
+from talos_stacks.lifecycle.health.workload.erased_disk_watch import ErasedDiskWatch
+from talos_stacks.lifecycle.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
+from talos_stacks.lifecycle.health.workload.presets import find_checks
+from talos_stacks.lifecycle.health.workload.probe import WorkloadProbe
+from talos_stacks.lifecycle.health.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.lifecycle.node import load_balancers
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, FOREIGN_CORDON, TALOSCTL_CORDON, Marker
 from talos_stacks.lifecycle.node.recovery_record import find_listed_workloads, records_on
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
-from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.state.report import ProgramReport, send
 
 T = TypeVar("T")
 

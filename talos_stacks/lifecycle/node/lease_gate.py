@@ -15,11 +15,11 @@ from functools import partial
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.health.conditions import API_RESPONDS, in_maintenance
-from talos_stacks.health.lease import renewal_timeout
-from talos_stacks.health.polling import WaitOptions, all_of, assume, label, not_ready, poll_until, warn
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, in_maintenance
+from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, assume, label, not_ready, poll_until, warn
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, is_api_down
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, LeasesFrozen, describe_error

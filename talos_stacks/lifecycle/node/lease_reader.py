@@ -10,14 +10,14 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import etcd_alarms, kubelet
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.lease import Heartbeat, renewal_timeout
-from talos_stacks.health.polling import Backoff, WaitOptions, label, poll_until
-from talos_stacks.health.probes import ONE_SLOW_TRY
+from talos_stacks.core.once import Once
+from talos_stacks.lifecycle.health import etcd_alarms, kubelet
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
+from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions, label, poll_until
+from talos_stacks.lifecycle.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.utilities.once import Once
 
 CLIENT_ERRORS = (NotReady, KubernetesError, TalosError)
 _BACKOFF = Backoff(first=0.05, longest=0.25)

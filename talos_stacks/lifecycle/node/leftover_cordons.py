@@ -4,12 +4,12 @@ import contextlib
 from collections.abc import AsyncIterator, Collection, Sequence
 from enum import Enum, auto
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health.conditions import BOOTED
-from talos_stacks.health.polling import Report, warn
-from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.conditions import BOOTED
+from talos_stacks.lifecycle.health.polling import Report, warn
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.annotations import (
     COMMAND,
     CORDON,

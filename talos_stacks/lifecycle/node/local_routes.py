@@ -3,9 +3,9 @@
 import socket
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import Finding
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _ELSEWHERE = {4: ip_address("198.51.100.1"), 6: ip_address("2001:db8::1")}
 """Addresses that are reserved for documentation, so that only a default route leads to them."""

@@ -10,10 +10,10 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.volumes import mounts_outside_ephemeral
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.probes import ONE_TRY
-from talos_stacks.health.workload.baseline import gather_few
-from talos_stacks.health.workload.last_replicas import find_last_replicas
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.probes import ONE_TRY
+from talos_stacks.lifecycle.health.workload.baseline import gather_few
+from talos_stacks.lifecycle.health.workload.last_replicas import find_last_replicas
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

@@ -17,21 +17,21 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from enum import Enum, auto
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd
-from talos_stacks.health.conditions import is_api_server_failing
-from talos_stacks.health.identity import require_identity
-from talos_stacks.health.polling import WaitOptions, assume, label, retry_unknown, warn
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.health.quorum import MemberOperation
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.health.workload.baseline import Loss
-from talos_stacks.health.workload.spec import SKIP, is_skipped
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.conditions import is_api_server_failing
+from talos_stacks.lifecycle.health.identity import require_identity
+from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, retry_unknown, warn
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.quorum import MemberOperation
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.workload.baseline import Loss
+from talos_stacks.lifecycle.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.node.annotations import (
     CommandMarker,
     command_annotation,
@@ -47,7 +47,7 @@ from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
-from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.state.report import ProgramReport, send
 
 Action = Callable[[], Awaitable[None]]
 UNFINISHED_UPGRADE = "a Talos upgrade is unfinished; run `talos-stacks up` first"

@@ -8,14 +8,14 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, prob
 from talos_stacks.clients.kubernetes.events import last_warning
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
-from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.health.unmet import Unknown, Unmet
-from talos_stacks.health.workload.spec import SKIP
+from talos_stacks.core.masking import masked_line
+from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
+from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api, ready_api
 from talos_stacks.lifecycle.node.pod_probe import Connection, PodProbe
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.utilities.masking import masked_line
 
 _WAITING_FOR = "the pod network"
 _UNCHECKED = "cannot check the pod network"

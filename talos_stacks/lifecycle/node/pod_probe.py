@@ -12,10 +12,10 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.kubernetes.pods import Pod
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.polling import Report, label, warn
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.health.workload.baseline import gather_few
+from talos_stacks.lifecycle.health.polling import Report, label, warn
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.workload.baseline import gather_few
 from talos_stacks.lifecycle.node.kubernetes_node import client_if_ready, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

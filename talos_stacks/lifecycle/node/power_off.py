@@ -2,15 +2,15 @@
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready, warn
-from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS
+from talos_stacks.lifecycle.health.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready, warn
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import PowerProbe
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
-from talos_stacks.program_report import ProgramReport, send
+from talos_stacks.state.report import ProgramReport, send
 
 
 async def prepare_power_off(

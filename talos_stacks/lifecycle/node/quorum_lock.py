@@ -10,8 +10,8 @@ from filelock import BaseFileLock, FileLock, Timeout
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 
 
 @asynccontextmanager

@@ -6,9 +6,9 @@ from typing import TypeVar
 from talos_stacks.clients.talos import ApplyMode, Client, Code, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import rebooted
-from talos_stacks.health.polling import WaitOptions, poll_until, wait
-from talos_stacks.health.unmet import Unknown, Unmet
+from talos_stacks.lifecycle.health.conditions import rebooted
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, wait
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import NodeTask, Outage
 

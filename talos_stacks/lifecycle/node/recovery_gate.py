@@ -14,14 +14,14 @@ from talos_stacks.clients.kubernetes.drain import is_evictable
 from talos_stacks.clients.kubernetes.pods import is_serving, pods_on
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.health import etcd_alarms, polling
-from talos_stacks.health.polling import WaitOptions, label, poll_until, warn
-from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
-from talos_stacks.health.unmet import Unmet
-from talos_stacks.health.workload.baseline import read_baselines
-from talos_stacks.health.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health import etcd_alarms, polling
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until, warn
+from talos_stacks.lifecycle.health.probes import ONE_TRY, QUICK_PROBE
+from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.health.workload.baseline import read_baselines
+from talos_stacks.lifecycle.health.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.decision import Candidate, Change, Missing, find_obstacle, find_repair_order
 from talos_stacks.lifecycle.node.kubernetes_node import WORKLOAD_BACKOFF, describe_absent_nodes, poll_api

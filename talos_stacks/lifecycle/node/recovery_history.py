@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.health.workload.baseline import Baseline
+from talos_stacks.lifecycle.health.workload.baseline import Baseline
 from talos_stacks.lifecycle.node.decision import Missing
 from talos_stacks.lifecycle.node.recovery_record import EARLIER, UNPLANNED, RecoveryRecord, TakenStep
 

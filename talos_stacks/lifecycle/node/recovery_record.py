@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from talos_stacks.clients.kubernetes import Client, Node, nodes
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.health.workload.baseline import Baseline
+from talos_stacks.lifecycle.health.workload.baseline import Baseline
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.spec import NodeRef
 

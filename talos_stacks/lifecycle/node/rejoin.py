@@ -1,12 +1,12 @@
 """Give a control plane a new etcd member: remove the old one, erase its data, and wait until the node has joined."""
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd_maintenance
-from talos_stacks.health.conditions import API_RESPONDS, ETCD, etcd_voter
-from talos_stacks.health.polling import Report, wait
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health import etcd_maintenance
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, ETCD, etcd_voter
+from talos_stacks.lifecycle.health.polling import Report, wait
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage

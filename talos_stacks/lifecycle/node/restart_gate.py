@@ -3,10 +3,10 @@
 import asyncio
 from collections.abc import Sequence
 
-from talos_stacks.health.conditions import WORKER, control_plane_checks
-from talos_stacks.health.polling import WaitOptions, wait
-from talos_stacks.health.propagation import SETTLE
-from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
+from talos_stacks.lifecycle.health.conditions import WORKER, control_plane_checks
+from talos_stacks.lifecycle.health.polling import WaitOptions, wait
+from talos_stacks.lifecycle.health.propagation import SETTLE
+from talos_stacks.lifecycle.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.lifecycle.node import decision
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef

@@ -6,8 +6,8 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 
 from talos_stacks.clients.talos import address_map
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.topology import Topology, port_forwards
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 
 def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = (), members: Sequence[str] = ()) -> None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from types import NoneType
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
-from talos_stacks.health.workload.spec import HealthChecks
+from talos_stacks.lifecycle.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions
+from talos_stacks.lifecycle.health.polling import FAST_BACKOFF, Report, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeTask, Outage, PriorState

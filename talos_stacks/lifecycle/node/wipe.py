@@ -6,16 +6,16 @@ cannot be wiped, the node reboots too, and the caller gets no error.
 
 from dataclasses import dataclass
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet, healthy_node
-from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, wait, warn
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import Unmet, healthy_node
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, label, poll_until, wait, warn
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.inspection.disk_identity import DataDisks
 from talos_stacks.lifecycle.node.annotations import command_annotation
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context

@@ -6,8 +6,8 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from talos_stacks.clients.talos.models import Disk
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.inspection.disk_identity import DataDisks, DiskIdentity
 from talos_stacks.lifecycle.node.annotations import COMMAND, CommandMarker, command_marker_in, recorded_disks_in
 

@@ -18,12 +18,12 @@ from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.findings import join_names
-from talos_stacks.health import kubelet
-from talos_stacks.health.probes import ONE_TRY
-from talos_stacks.health.unmet import Unmet
-from talos_stacks.health.workload.baseline import Baseline
-from talos_stacks.health.workload.relapses import ReadyPods
-from talos_stacks.health.workload.shortfalls import NO_NODE, ChangedNode, Shortfall, ShortfallSearch
+from talos_stacks.lifecycle.health import kubelet
+from talos_stacks.lifecycle.health.probes import ONE_TRY
+from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.health.workload.baseline import Baseline
+from talos_stacks.lifecycle.health.workload.relapses import ReadyPods
+from talos_stacks.lifecycle.health.workload.shortfalls import NO_NODE, ChangedNode, Shortfall, ShortfallSearch
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED, WORKLOADS
 from talos_stacks.lifecycle.node.decision import Missing
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api

@@ -4,8 +4,8 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 
-from talos_stacks import progress
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 
 ARRIVAL_SECONDS = 2.0
 """How long a retirement waits for the others to arrive. Those of an earlier update never do."""

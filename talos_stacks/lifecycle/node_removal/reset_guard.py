@@ -5,9 +5,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import Report, label, warn
-from talos_stacks.internal_variables import CONTROL_PLANES_TO_RESET, RESET_CONTROL_PLANE
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.internal_variables import CONTROL_PLANES_TO_RESET, RESET_CONTROL_PLANE
+from talos_stacks.lifecycle.health.polling import Report, label, warn
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure

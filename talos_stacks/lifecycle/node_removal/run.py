@@ -8,25 +8,25 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from functools import partial
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import Client, Credentials, NotReady, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, Code, EndpointError, ProxiedError, WrongMachineError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wipe
-from talos_stacks.health import etcd
-from talos_stacks.health.conditions import Unmet, in_maintenance
-from talos_stacks.health.identity import require_identity
-from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, warn
-from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
+from talos_stacks.lifecycle.health.identity import require_identity
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, label, poll_until, warn
+from talos_stacks.lifecycle.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, has_ready_node, operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure, RemovalObservation, RemovalState, RemovalStep, next_step
-from talos_stacks.machine_identity import MachineIdentity, Roster
 
 _DEAD_AFTER = 30.0
 """Seconds without a response after which a machine counts as dead, if its Node is not ready either."""

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Any
 
+from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.inputs import check_inputs, wire
 from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, NodeTask
 from talos_stacks.lifecycle.unknown import UNKNOWN
-from talos_stacks.machine_identity import Roster
 
 REMOVED = "removed"
 """The ``etcd`` output of a running control plane that is no longer an etcd member."""

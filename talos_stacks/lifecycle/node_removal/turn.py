@@ -14,7 +14,7 @@ from typing import Any
 
 from filelock import BaseFileLock, FileLock, Timeout
 
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.quorum_lock import release_and_remove
 from talos_stacks.lifecycle.node_removal.spec import MACHINE
 

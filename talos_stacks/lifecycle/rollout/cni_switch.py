@@ -11,11 +11,11 @@ from typing import TypeVar, get_args
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import WaitOptions, warn
-from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
-from talos_stacks.health.workload.baseline import Loss, read_baselines
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.health.probes import NODE_PROBE, QUICK_PROBE
+from talos_stacks.lifecycle.health.workload.baseline import Loss, read_baselines
 from talos_stacks.lifecycle.node.annotations import CNI_BOOT, CNI_SWITCH, WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.node_gates import NodeGates

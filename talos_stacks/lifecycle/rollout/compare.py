@@ -2,17 +2,17 @@
 
 from collections.abc import Mapping, Sequence
 
-from talos_stacks.lifecycle.rollout.difference import NodeState, TalosUpgrade, image_changes
+from talos_stacks.core.trees import is_within
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig.config_images import differ_by_images_only, kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
-from talos_stacks.program_report.differences import ClusterDifference, ConfigChange, NodeDifference
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.versions import parse_tag
+from talos_stacks.state.difference import NodeState, TalosUpgrade, image_changes
+from talos_stacks.state.report.differences import ClusterDifference, ConfigChange, NodeDifference
 from talos_stacks.topology import Topology
-from talos_stacks.utilities.trees import is_within
 
 _ETCD = ("cluster", "etcd")
 

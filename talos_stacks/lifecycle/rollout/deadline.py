@@ -5,9 +5,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Self
 
-from talos_stacks import progress
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.machinery.go_formats import parse_go_duration
 
 STOP_AFTER = "TALOS_STACKS_STOP_AFTER"

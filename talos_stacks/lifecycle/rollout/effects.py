@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, all_of, poll_until
-from talos_stacks.health.probes import ONE_SLOW_TRY
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until
+from talos_stacks.lifecycle.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF

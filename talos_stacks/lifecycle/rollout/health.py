@@ -7,12 +7,16 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd, vip
-from talos_stacks.health.cluster import wait_for_healthy_cluster, wait_for_member, wait_for_other_control_planes
-from talos_stacks.health.conditions import (
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health import etcd, vip
+from talos_stacks.lifecycle.health.cluster import (
+    wait_for_healthy_cluster,
+    wait_for_member,
+    wait_for_other_control_planes,
+)
+from talos_stacks.lifecycle.health.conditions import (
     API_RESPONDS,
     INSTALLED,
     READY,
@@ -22,7 +26,7 @@ from talos_stacks.health.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.health.polling import (
+from talos_stacks.lifecycle.health.polling import (
     WaitOptions,
     assume,
     find_failing,
@@ -32,11 +36,11 @@ from talos_stacks.health.polling import (
     wait,
     wait_for_api,
 )
-from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
-from talos_stacks.health.pull_retry import retrying_pulls
-from talos_stacks.health.quorum import Decision, MemberOperation
-from talos_stacks.health.try_mode import wait_for_configs
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.health.probes import NO_RETRY, NODE_PROBE
+from talos_stacks.lifecycle.health.pull_retry import retrying_pulls
+from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
+from talos_stacks.lifecycle.health.try_mode import wait_for_configs
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices

@@ -4,14 +4,14 @@ from collections.abc import Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, label
-from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
-from talos_stacks.health.try_mode import is_on_trial
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, label
+from talos_stacks.lifecycle.health.probes import ONE_TRY, QUICK_PROBE
+from talos_stacks.lifecycle.health.try_mode import is_on_trial
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING, Mark, MarkChanges, marks_in, record_of
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.topology import Node, Topology

@@ -6,21 +6,21 @@ from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.health import etcd_alarms
-from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.polling import WaitOptions, all_of, label
-from talos_stacks.health.probes import NODE_PROBE, QUICK_PROBE
-from talos_stacks.health.reconfigure import reconfigure_hint
-from talos_stacks.health.try_mode import is_on_trial
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health import etcd_alarms
+from talos_stacks.lifecycle.health.conditions import in_maintenance
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label
+from talos_stacks.lifecycle.health.probes import NODE_PROBE, QUICK_PROBE
+from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.health.try_mode import is_on_trial
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.manifests.last_check import wait_for_entries
 from talos_stacks.lifecycle.node.open_records import GIVING_UP, OpenRecords, combine_per_node, read_open_records
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
 from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates, Uncordon
 from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
+from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.labels import role_labels_in
 

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field, replace
 
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
-from talos_stacks.program_report.differences import ClusterDifference, ConfigChange, NodeDifference
+from talos_stacks.state.report.differences import ClusterDifference, ConfigChange, NodeDifference
 
 
 @dataclass(frozen=True)

@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import Report, WaitOptions, all_of
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, all_of
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
 from talos_stacks.lifecycle.node.open_records import Work, read_open_records

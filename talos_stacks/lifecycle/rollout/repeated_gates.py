@@ -11,10 +11,10 @@ from dataclasses import replace
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import READY, Unmet, healthy_node
-from talos_stacks.health.polling import WaitOptions, label, not_ready, wait
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import READY, Unmet, healthy_node
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, not_ready, wait
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, poll_api
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.open_records import STEPS, OpenRecords, Work
@@ -22,7 +22,7 @@ from talos_stacks.lifecycle.node.spec import NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.soak import Soak
-from talos_stacks.pulumi_state.begun_update import ChangedNodes
+from talos_stacks.state.begun_update import ChangedNodes
 from talos_stacks.topology import Node, Topology
 
 Uncordon = Callable[[], Awaitable[object]]

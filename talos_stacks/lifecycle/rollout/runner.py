@@ -11,10 +11,10 @@ from functools import partial
 from typing import Protocol
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.polling import WaitOptions, warn
-from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.health.propagation import SETTLE
-from talos_stacks.health.shared_connections import shared_connections
+from talos_stacks.lifecycle.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.propagation import SETTLE
+from talos_stacks.lifecycle.health.shared_connections import shared_connections
 from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import NodeOutage

@@ -8,16 +8,16 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.polling import all_of
+from talos_stacks.core import progress
+from talos_stacks.core.once import Once
+from talos_stacks.lifecycle.health.polling import all_of
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.slots import Slots
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
 from talos_stacks.topology import Node, Topology
-from talos_stacks.utilities.once import Once
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.rollout.soak import Soak  # slow to import, and most stacks have none

@@ -9,15 +9,22 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import READY, Condition, Unmet, first_unmet, healthy_node
-from talos_stacks.health.polling import WaitOptions, assume, label, not_ready, report_heartbeats, retry_unknown
-from talos_stacks.health.probes import ONE_SLOW_TRY, QUICK_PROBE
-from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import READY, Condition, Unmet, first_unmet, healthy_node
+from talos_stacks.lifecycle.health.polling import (
+    WaitOptions,
+    assume,
+    label,
+    not_ready,
+    report_heartbeats,
+    retry_unknown,
+)
+from talos_stacks.lifecycle.health.probes import ONE_SLOW_TRY, QUICK_PROBE
+from talos_stacks.lifecycle.health.workload.spec import SKIP, Check, HealthChecks
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records

@@ -6,9 +6,9 @@ joined counts as unhealthy, because each additional vote makes the next step saf
 
 from collections.abc import Collection, Iterable, Sequence
 
+from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import MachineType, Node
-from talos_stacks.utilities.once import Once
 
 HEAD_START = 15
 """Seconds that a node waits for its predecessors. They may need the Pulumi step that it occupies."""

@@ -8,17 +8,17 @@ from datetime import timedelta
 from functools import cached_property, partial
 from typing import TypeAlias
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, EndpointError, ProxiedError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import Unmet, in_maintenance
-from talos_stacks.health.polling import WaitOptions, all_of, label, poll_until
-from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.machine_identity import Roster
+from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, poll_until
+from talos_stacks.lifecycle.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.generate import Pairs
-from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.machinery.secrets import KeyPair
 

@@ -7,10 +7,11 @@ from functools import partial
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
-from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import Report, WaitOptions, wait
-from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.machine_identity import Roster
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, wait
+from talos_stacks.lifecycle.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater, credentials
@@ -18,7 +19,6 @@ from talos_stacks.lifecycle.rotation.generate import CaHistory
 from talos_stacks.lifecycle.rotation.pod_restart import PodRestart
 from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step
 from talos_stacks.lifecycle.rotation.token import rotate_token
-from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery.secrets import KeyPair
 
 

@@ -8,7 +8,6 @@ from enum import IntEnum, auto
 from functools import partial
 from typing import TypeVar
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.drain import request_eviction
@@ -16,13 +15,14 @@ from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.pods import all_pods, describe, is_serving, name_of
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import WaitOptions, warn
-from talos_stacks.health.unmet import Unmet
-from talos_stacks.health.workload.baseline import gather_few
-from talos_stacks.health.workload.selection import field_of
-from talos_stacks.health.workload.spec import SKIP, WorkloadCheck, is_skipped
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.health.workload.baseline import gather_few
+from talos_stacks.lifecycle.health.workload.selection import field_of
+from talos_stacks.lifecycle.health.workload.spec import SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation import stale_pods

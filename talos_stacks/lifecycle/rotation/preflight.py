@@ -6,16 +6,16 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
-from talos_stacks.health.identity import require_identity
-from talos_stacks.health.polling import WaitOptions, all_of
-from talos_stacks.health.workload.spec import WorkloadCheck
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.machine_identity import Roster
+from talos_stacks.lifecycle.health.identity import require_identity
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of
+from talos_stacks.lifecycle.health.workload.spec import WorkloadCheck
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.lifecycle.rotation.generate import Pairs
 from talos_stacks.lifecycle.rotation.spec import TOKEN
-from talos_stacks.machine_identity import Roster
 
 
 @dataclass(frozen=True, repr=False)

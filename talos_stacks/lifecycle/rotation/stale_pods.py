@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from talos_stacks.clients.kubernetes.controllers import Controller
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.kubernetes.pods import Pod, is_active, is_finished, is_serving, ready_seconds
-from talos_stacks.health.workload.selection import field_of
+from talos_stacks.lifecycle.health.workload.selection import field_of
 
 ROOT_CA = "kube-root-ca.crt"
 RESTARTED_FOR = "talos-stacks.dev/kubernetes-ca"

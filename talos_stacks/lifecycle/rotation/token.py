@@ -4,8 +4,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
 from talos_stacks.clients.kubernetes import Client, managers, unless_not_found
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef

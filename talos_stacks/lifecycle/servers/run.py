@@ -9,7 +9,6 @@ from functools import partial
 from http import HTTPStatus
 from typing import ParamSpec, TypeVar
 
-from talos_stacks import progress
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
 from talos_stacks.clients.redfish import LoginError, Redfish, RedfishError, RedfishSystem
 from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
@@ -17,15 +16,16 @@ from talos_stacks.clients.talos.errors import WrongMachineError, ignore_lost_con
 from talos_stacks.clients.talos.hardware import read_system_disk
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.clients.talos.system import read_identity
-from talos_stacks.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
-from talos_stacks.health.unmet import Unknown, Unmet
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
+from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
-from talos_stacks.machine_identity import MachineIdentity, Roster
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 

@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator, Sequence
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.pool import Addressable, has_talos
-from talos_stacks.health import etcd
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotError

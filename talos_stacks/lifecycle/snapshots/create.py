@@ -9,10 +9,10 @@ from datetime import datetime
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import etcd
-from talos_stacks.health.etcd_alarms import CORRUPT, alarms_in
-from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
+from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import (
     BrokenStreamError,

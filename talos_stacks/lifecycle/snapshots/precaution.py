@@ -6,10 +6,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health.polling import WaitOptions, warn
 from talos_stacks.lifecycle.snapshots.copy import copy_database, newest_data_first
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, require_voter, take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, CredentialsError, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.polling import WaitOptions, label, poll_until
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.snapshots.restore import clear_restored_alarms
 
 

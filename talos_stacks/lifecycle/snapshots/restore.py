@@ -5,20 +5,28 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable, Seque
 
 import yaml
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import etcd, quorum_loss
-from talos_stacks.health.cluster import wait_for_healthy_cluster
-from talos_stacks.health.conditions import API_RESPONDS, ETCD, INSTALLED, Condition, Unmet, etcd_voter, rebooted
-from talos_stacks.health.etcd import failed_before_start, retrying_failed_joins
-from talos_stacks.health.etcd_alarms import CORRUPT, alarms_in
-from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
-from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
-from talos_stacks.health.quorum import majority
-from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health import etcd, quorum_loss
+from talos_stacks.lifecycle.health.cluster import wait_for_healthy_cluster
+from talos_stacks.lifecycle.health.conditions import (
+    API_RESPONDS,
+    ETCD,
+    INSTALLED,
+    Condition,
+    Unmet,
+    etcd_voter,
+    rebooted,
+)
+from talos_stacks.lifecycle.health.etcd import failed_before_start, retrying_failed_joins
+from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
+from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
+from talos_stacks.lifecycle.health.quorum import majority
+from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError, UnreachableError
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]

@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import kubelet
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, all_of, label, warn
+from talos_stacks.core import progress
+from talos_stacks.lifecycle.health import kubelet
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, warn
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

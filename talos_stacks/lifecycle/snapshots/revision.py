@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from talos_stacks.health.polling import Report, warn
+from talos_stacks.lifecycle.health.polling import Report, warn
 from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile

@@ -6,8 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from talos_stacks.core.internal_variables import REHEARSAL_FOLDER
 from talos_stacks.findings import Finding
-from talos_stacks.internal_variables import REHEARSAL_FOLDER
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage

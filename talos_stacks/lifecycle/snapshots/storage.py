@@ -17,9 +17,9 @@ from talos_stacks.clients.object_store import (
     upload_options,
     with_proxy_rules,
 )
+from talos_stacks.core.pipeline import is_pipeline
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.project.git_ignore import ignore_folder, keep_out_of_git
-from talos_stacks.utilities.pipeline import is_pipeline
 
 if TYPE_CHECKING:
     from obstore.store import S3Store

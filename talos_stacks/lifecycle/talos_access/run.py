@@ -4,16 +4,16 @@ from collections.abc import Awaitable, Callable, Iterator
 from http import HTTPStatus
 from typing import TypeVar
 
-from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import Report
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.health.unmet import Unknown, Unmet
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import Report
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.talos_access import objects
 from talos_stacks.lifecycle.talos_access.objects import NAMESPACE_OBJECT, AccessObject, is_managed

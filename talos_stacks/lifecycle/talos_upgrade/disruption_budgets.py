@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from talos_stacks.clients.kubernetes import KubernetesError, budgets
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import join_names
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until, warn
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, warn
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

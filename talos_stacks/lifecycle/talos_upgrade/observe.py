@@ -6,17 +6,17 @@ from functools import partial
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.clients.talos.decode import installs_unattended
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health.conditions import READY, Unmet, in_maintenance
-from talos_stacks.health.polling import FAST_BACKOFF, WaitOptions, label, poll_until
-from talos_stacks.health.probes import NODE_PROBE
-from talos_stacks.health.reconfigure import reconfigure_hint
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import READY, Unmet, in_maintenance
+from talos_stacks.lifecycle.health.polling import FAST_BACKOFF, WaitOptions, label, poll_until
+from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.annotations import CORDON, Marker, marker_in
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
-from talos_stacks.releases.talos_features import has_lifecycle_service
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.talos_features import has_lifecycle_service
+from talos_stacks.machinery.releases.versions import parse_tag
 
 _READY_BACKOFF = replace(FAST_BACKOFF, longest=0.1)
 """The next node waits for this one, and a poll only reads one small resource."""

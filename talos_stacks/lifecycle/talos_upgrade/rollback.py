@@ -7,12 +7,12 @@ Talos 1.10 to 1.14).
 
 from dataclasses import replace
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Client, Credentials, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
-from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import Report, label, wait
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS
+from talos_stacks.lifecycle.health.polling import Report, label, wait
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import Outage

@@ -4,12 +4,13 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, redact
 from talos_stacks.clients.talos.models import InstallResult
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.polling import (
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import (
     Report,
     WaitOptions,
     assume,
@@ -18,10 +19,9 @@ from talos_stacks.health.polling import (
     retry_unknown,
     wait_for_api,
 )
-from talos_stacks.health.pulling import explain_failed_pull, registry_hint
-from talos_stacks.health.quorum import is_outage_accepted
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.health.pulling import explain_failed_pull, registry_hint
+from talos_stacks.lifecycle.health.quorum import is_outage_accepted
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
@@ -30,7 +30,7 @@ from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.talos_upgrade.observe import Observer
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, UpgradeStep, is_staged, next_step
-from talos_stacks.releases.compatibility import upgrade_path_error
+from talos_stacks.machinery.releases.compatibility import upgrade_path_error
 
 BeforeReboot = Callable[[NodeReboot, PriorState], Awaitable[None]]
 _BOOT_PARTITION_HINT = (

@@ -7,8 +7,8 @@ from typing import Any
 from talos_stacks.lifecycle.inputs import check_inputs, wire
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.unknown import UNKNOWN
-from talos_stacks.releases.compatibility import upgrade_path_error
-from talos_stacks.releases.versions import ImageRef, parse_tag, release_of
+from talos_stacks.machinery.releases.compatibility import upgrade_path_error
+from talos_stacks.machinery.releases.versions import ImageRef, parse_tag, release_of
 
 UNFINISHED = "unfinished"
 """The output that a refresh sets if it finds the marker of an interrupted upgrade. The next update finishes it."""

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
-from talos_stacks.component_arguments import Setting, settings_of
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.arguments import is_enabled
 from talos_stacks.machineconfig.checks.containerd import IMAGES_PLUGIN
@@ -15,11 +14,12 @@ from talos_stacks.machineconfig.checks.file_syntax import containerd_settings
 from talos_stacks.machineconfig.checks.interfaces import parse_address
 from talos_stacks.machineconfig.checks.pods import FALSE_WORDS
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machinery.component_arguments import Setting, settings_of
 from talos_stacks.machinery.go_formats import parse_go_duration
+from talos_stacks.machinery.releases.compatibility import ETCD
+from talos_stacks.machinery.releases.talos_features import manages_etcd_feature_gates, sets_node_cidr_masks
+from talos_stacks.machinery.releases.versions import Contract, image_version
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.compatibility import ETCD
-from talos_stacks.releases.talos_features import manages_etcd_feature_gates, sets_node_cidr_masks
-from talos_stacks.releases.versions import Contract, image_version
 
 _ETCD, _API_SERVER, _CONTROLLER_MANAGER, _SCHEDULER, _PROXY = (
     ("cluster", name, "extraArgs") for name in ("etcd", "apiServer", "controllerManager", "scheduler", "proxy")

@@ -4,14 +4,14 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from talos_stacks.component_arguments import FLAG, Setting, Table, settings_of, table_of
 from talos_stacks.findings import Finding, Path, did_you_mean, join_names, show
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS, managed_arguments, required_etcd_arguments
+from talos_stacks.machinery.component_arguments import FLAG, Setting, Table, settings_of, table_of
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.releases.compatibility import ETCD, FLANNEL, NEXT_TALOS
-from talos_stacks.releases.versions import Contract, Version, image_version
+from talos_stacks.machinery.releases.compatibility import ETCD, FLANNEL, NEXT_TALOS
+from talos_stacks.machinery.releases.versions import Contract, Version, image_version
 
 _SECTIONS = {
     "kubelet": ("machine", "kubelet"),

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterator, Sequence
 
+from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import children
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.utilities.sharing import once_per_object
-from talos_stacks.utilities.trees import children
 
 _IN_FIELD = re.compile(r"^(.+/)$")
 _IN_EXPRESSION = re.compile(r"""\.bus_path\s*==\s*["']([^"']+/)["']""")

@@ -6,6 +6,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.checks.firewall import readable_firewall
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings, Port
@@ -13,7 +14,6 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet, address_span, network_span
 from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint
 from talos_stacks.topology import Topology
-from talos_stacks.utilities.sharing import once_per_object
 
 MANUAL = "docs/reference/networking.md#cilium"
 _HOST_DNS = ("machine", "features", "hostDNS")

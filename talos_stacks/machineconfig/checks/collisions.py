@@ -9,7 +9,7 @@ from talos_stacks.machineconfig.checks.moved_fields import CONFLICTING, REPLACED
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import only_deletes
 from talos_stacks.machineconfig.layers import is_imported_patch
-from talos_stacks.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.talos_features import uses_documents
 
 # Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
 _CONFLICTING_KINDS = (

@@ -25,8 +25,8 @@ from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, OPTIONAL_KINDS, MovedField
+from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import uses_documents
 
 _KINDS = frozenset(move.kind for move in MOVED)
 _GENERATED_KINDS = {move.kind for move in FIELD_MAPPINGS} - OPTIONAL_KINDS | {"ResolverConfig"}

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.files import component_files
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -20,9 +21,8 @@ from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import has_encoded_placeholder, has_placeholder
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.pem import blocks_problem
+from talos_stacks.machinery.releases.talos_features import reads_newer_toml
 from talos_stacks.machinery.yaml.entries import parse_entries
-from talos_stacks.releases.talos_features import reads_newer_toml
-from talos_stacks.utilities import limits
 
 CRI_PART = "/etc/cri/conf.d/20-customization.part"
 _NO_CRI = "containerd and the kubelet will not start"

@@ -3,14 +3,14 @@
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path, leaves
-from talos_stacks.releases.talos_features import adds_endpoint_san
+from talos_stacks.machinery.releases.talos_features import adds_endpoint_san
 from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.types import is_domain
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _SANS = ("cluster", "apiServer", "certSANs")
 _MACHINE_SANS = ("machine", "certSANs")

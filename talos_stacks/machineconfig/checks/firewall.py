@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -18,8 +20,6 @@ from talos_stacks.machineconfig.ingress import FLANNEL_PORT
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Topology
 from talos_stacks.topology.workload_ports import NODE_PORTS, port_range
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-from talos_stacks.utilities.sharing import once_per_object
 
 NODE_PORTS_CHECK = "firewall-node-ports"
 _EPHEMERAL_PORTS = range(32768, 61000)

@@ -14,9 +14,9 @@ from talos_stacks.machineconfig.firewall import NetworkRule, RuleSet, Span
 from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, link_settings
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.go_formats import matches_glob
+from talos_stacks.machinery.releases.talos_features import has_alias_patterns
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import has_alias_patterns
-from talos_stacks.releases.versions import ImageRef
 
 _Item = tuple[str, Path, Any]
 """The document, path and value of an entry."""

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.file_syntax import CRI_PART
 from talos_stacks.machineconfig.checks.node_patches import HIDDEN
@@ -15,7 +16,6 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.structure import ListOf, MapOf, Scalar, Struct, Type
-from talos_stacks.utilities.sharing import once_per_object
 
 _HINT = "set it in one place only: Talos appends lists"
 _IDENTITY_KEYS: dict[str, tuple[str, ...]] = {

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Set
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
@@ -11,10 +12,13 @@ from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.templates.context import NodeFacts
-from talos_stacks.releases.talos_features import registers_worker_taints, uses_hostname_document, uses_uki_cmdline
+from talos_stacks.machinery.releases.talos_features import (
+    registers_worker_taints,
+    uses_hostname_document,
+    uses_uki_cmdline,
+)
 from talos_stacks.topology import Topology
 from talos_stacks.topology.labels import worker_may_set
-from talos_stacks.utilities.sharing import once_per_object
 
 _HOSTNAME = ("machine", "network", "hostname")
 _REGISTER_WITH_FQDN = ("machine", "kubelet", "registerWithFQDN")

@@ -5,6 +5,7 @@ from dataclasses import replace
 from ipaddress import ip_network
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
@@ -21,9 +22,8 @@ from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_p
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.fields import mapping_at
+from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, ImageRef
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.versions import KUBELET_VARIANTS, ImageRef
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _KUBELET_IMAGE = ("machine", "kubelet", "image")
 _FORMER_FIELDS: dict[Path, tuple[str, ...]] = {

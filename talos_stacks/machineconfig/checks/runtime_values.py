@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from talos_stacks.findings import Finding, Path, join_names, show
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
+from talos_stacks.machinery.releases.talos_features import ignores_pod_security_policy
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import ignores_pod_security_policy
 
 _VOLUMES = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _NO_VOLUME = "Talos cannot open the volume"

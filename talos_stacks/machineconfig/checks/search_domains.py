@@ -6,8 +6,8 @@ from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.version_changes.conditions import SEARCH_DOMAINS
 from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
+from talos_stacks.machinery.releases.talos_features import applies_dhcp_search_domains, keeps_empty_search_domains
 from talos_stacks.machinery.yaml.load import SequenceNode
-from talos_stacks.releases.talos_features import applies_dhcp_search_domains, keeps_empty_search_domains
 
 
 def check_empty_search_domains(node_patches: NodePatches) -> Iterator[Finding]:

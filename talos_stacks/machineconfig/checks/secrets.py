@@ -18,7 +18,7 @@ from talos_stacks.machineconfig.secret_detection import (
 )
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, document_paths_of
-from talos_stacks.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.talos_features import uses_documents
 
 IN_PLAINTEXT, MARKER = "secret-in-clear", "secret-marker"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")

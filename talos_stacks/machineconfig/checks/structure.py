@@ -20,8 +20,8 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.patches import read_patch
 from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
 from talos_stacks.machinery.structure import DOCUMENTS, AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
-from talos_stacks.releases.compatibility import NEXT_TALOS
 from talos_stacks.topology.hints import SCHEMATIC_HINT
 
 _SCHEMATIC_PATHS = (("customization",), ("overlay",), ("schematic",))

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.releases.compatibility import kubeadm_etcd_error
+from talos_stacks.machinery.releases.compatibility import kubeadm_etcd_error
 
 
 def check_etcd_version(final: FinalConfig) -> Iterator[Finding]:

@@ -7,8 +7,8 @@ from typing import Any
 from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.topology.talos_access import NAMESPACE
 
 ACCESS_SOURCE, AUDIT_SOURCE = "generated/talos-access.yaml", "generated/talos-access-audit.yaml"

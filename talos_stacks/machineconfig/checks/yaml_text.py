@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.releases.talos_features import uses_hostname_document
+from talos_stacks.machinery.releases.talos_features import uses_hostname_document
 
 _FRAGMENT_HINT = "write it as a strategic merge patch, such as machine: {install: {disk: /dev/vda}}"
 _TEMPLATE = re.compile(r"\{\{[-+]?\s*(?:(?:secret|include)\s*\(|(?:node|cluster|facts)\.)|\{%[-+]?\s*(?:if|for|set)\b")

@@ -2,7 +2,7 @@
 
 import re
 
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.versions import Contract
 
 _NOTE = "{# `talos-stacks raise-contract` removes the second form once no stack needs it. #}\n"
 _START = re.compile(re.escape(_NOTE) + r"\{% if cluster\.versions\.contract\.minor >= (\d+) %\}\n")

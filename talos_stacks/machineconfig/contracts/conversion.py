@@ -31,9 +31,9 @@ from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.disk_settings import install_expression
 from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
-from talos_stacks.releases.talos_features import uses_documents, uses_hostname_document
-from talos_stacks.releases.versions import Contract
 
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 HOSTNAME = ("machine", "network", "hostname")

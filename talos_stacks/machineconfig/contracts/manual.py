@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path, format_path, join_names
 from talos_stacks.machineconfig.contracts.conversion import Move
 from talos_stacks.machineconfig.contracts.link_conversion import is_unique_selector
@@ -15,10 +16,9 @@ from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery.base import base_documents
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MOVED_FLAGS
+from talos_stacks.machinery.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import uses_documents
-from talos_stacks.releases.versions import Contract
-from talos_stacks.utilities.trees import is_within
 
 _REPLACEMENTS = {row.path: row.manual for row in MOVED_FIELDS if row.manual}
 WIPE = ("machine", "install", "wipe")

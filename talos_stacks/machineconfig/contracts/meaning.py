@@ -29,10 +29,10 @@ from talos_stacks.machinery.base_multidoc import AUDIT_POLICY, default_pod_netwo
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
 from talos_stacks.machinery.fields import SECRETBOX_KEY
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
-from talos_stacks.releases.compatibility import NEWEST_TALOS
-from talos_stacks.releases.talos_features import uses_documents, uses_hostname_document
-from talos_stacks.releases.versions import Contract
 
 BEHAVIOR = "behavior"
 """The title of what follows from a config's format or order, rather than from one of its values."""

@@ -15,14 +15,14 @@ from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.render import has_content
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.releases.talos_features import uses_hostname_document
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.editing import Comments, comments_of, dump_commented, remove_value
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode, ScalarNode, scalar_value
 from talos_stacks.machinery.yaml.spans import line_end, read_spans
-from talos_stacks.releases.talos_features import uses_hostname_document
-from talos_stacks.releases.versions import Contract
 
 _SEPARATOR = re.compile(r"^(---[ \t]*(?:#.*)?\n)", re.MULTILINE)
 _EXPRESSION = re.compile(r'\{\{(?:"(?:\\.|[^"\\\n])*"|[^"\n])*?\}\}')

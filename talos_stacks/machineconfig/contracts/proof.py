@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
 from talos_stacks.machineconfig.contracts.meaning import Meaning, meaning
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, kind_of, without_indexes
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.utilities.trees import is_within
 
 _IDENTITY = """HostnameConfig KubeClusterConfig DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig
     KubeServiceAccountConfig:issuer KubeEtcdEncryptionConfig KubeAPIServerConfig:certExtraSANs

@@ -15,10 +15,10 @@ from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.documents import V1ALPHA1_KIND
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
-from talos_stacks.releases.talos_features import uses_documents, uses_hostname_document
-from talos_stacks.releases.versions import Contract
 
 _ARGUMENTS = ("cluster", "apiServer", "extraArgs")
 

@@ -5,11 +5,11 @@ Source: controllers/network/nftables_chain_config.go and etcfile.go, and control
 
 from collections.abc import Iterator
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.machineconfig.firewall import DEFAULT_ACTION_KIND, NetworkRule, RuleSet, network_span
 from talos_stacks.machineconfig.paths import ConfigPath, values_by_title
 from talos_stacks.machineconfig.pod_impact.model import ConfigPair, PodImpact
 from talos_stacks.machinery.values import get
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 _SYSTEM_PORTS = frozenset((TALOS_API_PORT, KUBERNETES_API_PORT, 2379, 2380, 10250, 50001))
 """With etcd, the kubelet and trustd. No pod listens on these, and ``firewall-locks-out`` checks who may reach them."""

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import Path, format_config_path, leaves, locate_field, title_of, value_at
 from talos_stacks.machineconfig.provenance.trace import (
@@ -27,7 +28,6 @@ from talos_stacks.machinery.patches import apply_patches_shared, read_patch
 from talos_stacks.machinery.sections import encode_document, split_sections
 from talos_stacks.machinery.structure import Release, is_named
 from talos_stacks.machinery.yaml.load import MappingNode, SequenceNode, compose, line
-from talos_stacks.utilities.sharing import once_per_object
 
 _Id = tuple[str, str]
 _NO_ORIGINS: Mapping[Path, Origin] = {}

@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+from talos_stacks.core.sharing import once_per_object
 from talos_stacks.machineconfig.paths import MAIN, Path
 from talos_stacks.machineconfig.provenance.list_matching import match_entries
 from talos_stacks.machinery.structure import AnyMap, ListOf, MapOf, Release, Struct, Type
 from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode, SequenceNode
 from talos_stacks.machinery.yaml.load import line as line_of
-from talos_stacks.utilities.sharing import once_per_object
 
 
 class _Missing:

@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.links import as_documents, as_interfaces, bond_m
 from talos_stacks.machineconfig.oidc import jwt_authenticators
 from talos_stacks.machineconfig.schematic import installer_of
 from talos_stacks.machinery.base_multidoc import ANONYMOUS_AUTH
-from talos_stacks.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
 from talos_stacks.topology import Disk, Link, LocalVolume, Node, Site, SizedDisk, Topology
 from talos_stacks.topology.ip_families import is_on_link
 from talos_stacks.topology.link import vlan_name

@@ -8,8 +8,8 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet
 from talos_stacks.machineconfig.link_settings import LINK_KINDS, link_settings
 from talos_stacks.machinery.documents import Document
+from talos_stacks.machinery.releases.talos_features import always_uses_rbac, keeps_empty_search_domains
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import always_uses_rbac, keeps_empty_search_domains
 
 MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
 SEARCH_DOMAINS = ("machine", "network", "searchDomains")

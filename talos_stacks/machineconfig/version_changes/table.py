@@ -9,7 +9,7 @@ from functools import partial
 
 from talos_stacks.machineconfig.version_changes import before_boot, conditions
 from talos_stacks.machineconfig.version_changes.model import VersionChange
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.versions import Contract
 
 NO_SEARCH_DOMAINS = "{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}"
 TIME_SERVER_NTS = "time-server-nts"

@@ -8,7 +8,7 @@ from talos_stacks.machinery.cel.lexer import CelError
 from talos_stacks.machinery.cel.parser import OPTIONAL_MACROS, Expr, parse
 from talos_stacks.machinery.cel.types import BOOL, DYN, Type, TypeInference, format_type, variables_of
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.releases.versions import Release
+from talos_stacks.machinery.releases.versions import Release
 
 __all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
 

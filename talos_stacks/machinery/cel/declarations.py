@@ -3,7 +3,11 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from talos_stacks.releases.talos_features import has_firmware_version_field, has_veth_field, has_vrf_master_field
+from talos_stacks.machinery.releases.talos_features import (
+    has_firmware_version_field,
+    has_veth_field,
+    has_vrf_master_field,
+)
 
 # The protobuf messages of Talos resources. Each maps a type to the names of the fields that have it.
 MESSAGES = {

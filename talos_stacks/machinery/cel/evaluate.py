@@ -7,10 +7,10 @@ import operator
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from talos_stacks.core.limits import SELECTOR_STEPS
 from talos_stacks.machinery.cel.lexer import CelError
 from talos_stacks.machinery.cel.parser import Expr, parse_selector
 from talos_stacks.machinery.go_formats import matches_glob
-from talos_stacks.utilities.limits import SELECTOR_STEPS
 
 UNITS = {
     **{unit: 1024 ** (power + 1) for power, unit in enumerate(("KiB", "MiB", "GiB", "TiB", "PiB", "EiB"))},

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any, Literal
 
+from talos_stacks.core.limits import CEL_LENGTH, CEL_LOOPS, SELECTOR_DEPTH
 from talos_stacks.machinery.cel.lexer import CelError, tokenize, unquote
-from talos_stacks.utilities.limits import CEL_LENGTH, CEL_LOOPS, SELECTOR_DEPTH
 
 _PRECEDENCE = (("||",), ("&&",), ("==", "!=", "<", "<=", ">", ">=", "in"), ("+", "-"), ("*", "/", "%"))
 # The argument counts of each macro. A call with any other count is treated as a function call, and fails.

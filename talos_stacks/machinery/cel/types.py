@@ -11,7 +11,7 @@ from itertools import count
 from typing import TypeAlias, Union
 
 from talos_stacks.machinery.cel.declarations import MESSAGES, OPTIONAL_FIELDS, Context
-from talos_stacks.releases.versions import Release
+from talos_stacks.machinery.releases.versions import Release
 
 Type: TypeAlias = tuple[Union[str, "Type"], ...]
 Overload: TypeAlias = tuple[tuple[Type, ...], Type]

@@ -3,9 +3,9 @@
 from talos_stacks.machinery.checks.names import is_dns_name
 from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_filter
 from talos_stacks.machinery.generate import host_problem
+from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import uses_documents
 
 _ETCD = ("cluster", "etcd")
 AUTHORIZERS = ("Node", "RBAC", "Webhook")

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery.checks.problems import Problems, Values, has_port, is_address, is_prefix, is_subnet_filter
+from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import uses_documents
 
 _INTERFACES = ("machine", "network", "interfaces")
 _LOAD_BALANCING = ("balance-alb", "balance-tlb")

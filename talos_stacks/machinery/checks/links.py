@@ -7,8 +7,8 @@ from ipaddress import ip_address
 from talos_stacks.machinery.cel.checker import LINK
 from talos_stacks.machinery.checks.devices import is_wireguard_key
 from talos_stacks.machinery.checks.problems import Problems, Values, check_match, check_not_negative, require_name
+from talos_stacks.machinery.releases.talos_features import has_alias_patterns
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import has_alias_patterns
 
 _LINK_NAME_LENGTH = 15
 _RESERVED_TABLES = ("unspec", "default", "main", "local")

@@ -6,15 +6,15 @@ from talos_stacks.machinery.checks import names
 from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_filter
 from talos_stacks.machinery.checks.runtimespec import check_runtime_spec
 from talos_stacks.machinery.checks.trust import check_roles
-from talos_stacks.machinery.structure import Release
-from talos_stacks.machinery.urls import parse_go_url
-from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import (
+from talos_stacks.machinery.releases.talos_features import (
     always_uses_rbac,
     checks_host_dns_forwarding,
     uses_documents,
     uses_uki_cmdline,
 )
+from talos_stacks.machinery.structure import Release
+from talos_stacks.machinery.urls import parse_go_url
+from talos_stacks.machinery.values import get
 
 _TYPES = {"init": "init", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
 _MANAGED_KUBELET_FIELDS = (

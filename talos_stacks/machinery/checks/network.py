@@ -10,9 +10,9 @@ from talos_stacks.machinery.checks.problems import (
     is_prefix,
     is_subnet_filter,
 )
+from talos_stacks.machinery.releases.talos_features import allows_only_auto_off, checks_resolvers
 from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import allows_only_auto_off, checks_resolvers
 
 _KUBESPAN_MINIMUM_MTU = 1280
 _RESERVED_PRIORITIES = (0, 32500, 32766, 32767)

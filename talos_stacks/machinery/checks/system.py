@@ -13,12 +13,12 @@ from talos_stacks.machinery.checks.problems import (
     require_name,
 )
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
-from talos_stacks.machinery.urls import parse_go_url
-from talos_stacks.releases.talos_features import (
+from talos_stacks.machinery.releases.talos_features import (
     checks_only_pem_encoding,
     warns_about_image_patterns,
     warns_about_pattern_registries,
 )
+from talos_stacks.machinery.urls import parse_go_url
 
 _WATCHDOG_MINIMUM = 10
 

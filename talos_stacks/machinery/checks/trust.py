@@ -6,8 +6,8 @@ from talos_stacks.machinery.checks.cluster import AUTHORIZERS
 from talos_stacks.machinery.checks.devices import is_wireguard_key
 from talos_stacks.machinery.checks.problems import Problems, Values, require_fields
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
+from talos_stacks.machinery.releases.talos_features import has_verifier_and_meta_roles
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import has_verifier_and_meta_roles
 
 _ROLES = ("os:admin", "os:reader", "os:operator", "os:etcd:backup", "os:impersonator")
 _NEWER_ROLES = ("os:image:verifier", "os:meta:writer")

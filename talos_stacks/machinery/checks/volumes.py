@@ -7,8 +7,8 @@ from talos_stacks.machinery.cel.checker import DISK, VOLUME
 from talos_stacks.machinery.checks.machine import check_keys
 from talos_stacks.machinery.checks.problems import Problems, Values, check_at_least, check_match, check_not_negative
 from talos_stacks.machinery.go_formats import parse_byte_size
+from talos_stacks.machinery.releases.talos_features import has_movable_volumes
 from talos_stacks.machinery.values import get
-from talos_stacks.releases.talos_features import has_movable_volumes
 
 _LABEL_LENGTH = 36
 _PREFIX_LENGTH = 2

@@ -9,6 +9,8 @@ from functools import cache
 from pkgutil import get_data
 from typing import Any
 
+from talos_stacks.machinery.releases.compatibility import SUPPORT
+from talos_stacks.machinery.releases.versions import Release
 from talos_stacks.machinery.structure.notation import (
     AnyMap,
     Field,
@@ -19,8 +21,6 @@ from talos_stacks.machinery.structure.notation import (
     Type,
     read_tables,
 )
-from talos_stacks.releases.compatibility import SUPPORT
-from talos_stacks.releases.versions import Release
 
 MINORS = tuple((talos.major, talos.minor) for talos in SUPPORT)
 

@@ -21,8 +21,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TypeAlias
 
+from talos_stacks.machinery.releases.versions import Release
 from talos_stacks.machinery.scalars import Kind, is_scalar, kind_of
-from talos_stacks.releases.versions import Release
 
 # The bounds of a field that every release has.
 _START: Release = (1, 0, 0)

@@ -7,9 +7,9 @@ from typing import Any
 import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
+from talos_stacks.core.limits import DEPTH, YAML_ENTRIES
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
-from talos_stacks.utilities.limits import DEPTH, YAML_ENTRIES
 
 MAX_DEPTH = DEPTH
 # The maximum size of a document after its aliases are expanded.

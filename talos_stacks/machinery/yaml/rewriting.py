@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
+from talos_stacks.core.trees import children
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.editing import comments_of, dump_commented, expand_aliases, remove_value, set_value
-from talos_stacks.utilities.trees import children
 
 _REMOVED = object()
 

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm import encryption
 from talos_stacks.migration.kubeadm.components import (
     ComponentConverter,
@@ -14,7 +15,6 @@ from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import ADMISSION, CONTROL_PLANES, OVERLAP, ConversionBuilder
 from talos_stacks.migration.kubeadm.defaults import default_arguments
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.releases.versions import Version
 
 _OIDC = {
     "oidc-issuer-url": "issuer",

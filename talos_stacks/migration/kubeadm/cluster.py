@@ -2,18 +2,18 @@
 
 from ipaddress import ip_address
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import NOTHING
+from talos_stacks.machinery.releases.compatibility import SUPPORT
+from talos_stacks.machinery.releases.talos_features import LAST_V1ALPHA1_CONTRACT
+from talos_stacks.machinery.releases.versions import ImageRef, Version
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
 from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_host, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
-from talos_stacks.releases.compatibility import SUPPORT
-from talos_stacks.releases.talos_features import LAST_V1ALPHA1_CONTRACT
-from talos_stacks.releases.versions import ImageRef, Version
 from talos_stacks.topology.addresses import is_unassignable
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _PORT = str(KUBERNETES_API_PORT)
 _LOCAL = ("127.0.0.1", "localhost")

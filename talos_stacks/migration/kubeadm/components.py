@@ -3,13 +3,13 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from talos_stacks.core.secret_patterns import is_clearly_public
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.contract import release_of
+from talos_stacks.machinery.releases.talos_features import accepts_argument_lists
 from talos_stacks.migration.kubeadm.configuration import SECTIONS, Argument, Variable, Volume
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder, holds_secret
 from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings
-from talos_stacks.releases.talos_features import accepts_argument_lists
-from talos_stacks.utilities.secret_patterns import is_clearly_public
 
 FlagHandlers = Mapping[str, Callable[[tuple[Argument, ...]], object]]
 """Handlers for the flags that cannot simply be copied, by flag name."""

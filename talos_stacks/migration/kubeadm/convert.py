@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Finding
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.addons import convert_addons
 from talos_stacks.migration.kubeadm.api_server import convert_api_server
 from talos_stacks.migration.kubeadm.cloud import convert_cloud
@@ -21,7 +22,6 @@ from talos_stacks.migration.kubeadm.preflight.settings import convert_running_se
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.storage import convert_storage
 from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_file
-from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Node
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.platforms import PLATFORMS, bare_metal

@@ -7,6 +7,9 @@ from typing import Any
 
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ENCRYPTION, OVERLAP, ConversionBuilder
 from talos_stacks.migration.kubeadm.encryption_steps import (
@@ -21,9 +24,6 @@ from talos_stacks.migration.kubeadm.encryption_steps import (
 )
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Commented, SecretReference
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
-from talos_stacks.releases.talos_features import encrypts_in_steps
-from talos_stacks.releases.versions import Version
 
 _MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
 _KUBESPRAY_FILE = "/secrets_encryption.yaml"

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from ipaddress import ip_network
 from typing import Any
 
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import NOTHING
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.components import MISSING_HOST_PATH
@@ -14,7 +15,6 @@ from talos_stacks.migration.kubeadm.conversion_report import NODES, POD_DEFAULTS
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_subnet
-from talos_stacks.utilities.trees import walk
 
 _KUBEADM_DEFAULTS: Mapping[str, Any] = {
     "healthzBindAddress": "127.0.0.1",

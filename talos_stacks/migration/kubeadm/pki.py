@@ -10,8 +10,8 @@ from talos_stacks.findings import Finding
 from talos_stacks.machinery.importing import SECRETS_YAML_PATHS, ImportedSecrets, secrets_finding, validate_secrets
 from talos_stacks.machinery.pem import convert_key, public_keys, read_key
 from talos_stacks.machinery.pki import generate_secrets
+from talos_stacks.machinery.releases.talos_features import FAST_SECRETS_CONTRACT
 from talos_stacks.machinery.secrets import KeyPair
-from talos_stacks.releases.talos_features import FAST_SECRETS_CONTRACT
 
 CAS = {"k8s": "ca", "k8s_aggregator": "front-proxy-ca", "etcd": "etcd/ca"}
 """The file name of each CA in a secrets bundle, without the extension."""

@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, FindingsError, did_you_mean
 from talos_stacks.machineconfig import final_config as configuration
 from talos_stacks.machineconfig import plan
 from talos_stacks.migration.kubeadm.objects import Object, read_texts
 from talos_stacks.topology import Topology
-from talos_stacks.utilities import limits
 
 if TYPE_CHECKING:
     from talos_stacks.migration.kubeadm.preflight import PreflightCluster

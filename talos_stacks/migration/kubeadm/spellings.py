@@ -4,8 +4,8 @@ import re
 from contextlib import suppress
 from ipaddress import ip_network
 
+from talos_stacks.machinery.releases.versions import Version, parse_tag
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode
-from talos_stacks.releases.versions import Version, parse_tag
 
 _BOOLEANS = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"), "true"),

@@ -9,9 +9,9 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machinery.fields import v1alpha1_field_of
+from talos_stacks.machinery.releases.versions import ImageRef, release_of
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.yaml_writer import Expression, literal
-from talos_stacks.releases.versions import ImageRef, release_of
 
 _INSTALLER = ("machine", "install", "image")
 _INSTALL_DISK = ("machine", "install", "diskSelector", "match")

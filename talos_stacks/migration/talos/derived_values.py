@@ -5,9 +5,9 @@ from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path
 from talos_stacks.machineconfig.paths import leaves
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine, node_name
-from talos_stacks.releases.versions import ImageRef
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 
 _SWITCHES: Mapping[tuple[str, ...], tuple[str, ...]] = {

@@ -9,7 +9,7 @@ from talos_stacks.machineconfig.diff import compare, normalize_configs
 from talos_stacks.machineconfig.manual_edits import is_of_installation
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.schematic import Schematic, installed_release, installed_schematic
-from talos_stacks.releases.versions import parse_tag, release_of
+from talos_stacks.machinery.releases.versions import parse_tag, release_of
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 
 _SHOWN_DEPTH = 2

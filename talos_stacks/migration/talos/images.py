@@ -8,10 +8,10 @@ from typing import Any
 from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
+from talos_stacks.machinery.releases.talos_features import lacks_official_installer
+from talos_stacks.machinery.releases.versions import ImageRef, Version
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.releases.talos_features import lacks_official_installer
-from talos_stacks.releases.versions import ImageRef, Version
 from talos_stacks.topology import IMAGE_FACTORY, Image
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.topology import DEFAULT_IMAGE

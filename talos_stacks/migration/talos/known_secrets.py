@@ -4,10 +4,10 @@ import re
 from collections.abc import Mapping
 from itertools import groupby
 
+from talos_stacks.core.masking import address_pattern
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.redaction import as_talos_writes
 from talos_stacks.migration.talos.decoding import decodings_of
-from talos_stacks.utilities.masking import address_pattern
 
 MIN_EMBEDDED = 3
 """A shorter value counts only as a whole text, because it would match everywhere."""

@@ -13,10 +13,10 @@ from talos_stacks.machineconfig.paths import format_config_path, locate_field, v
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.machinery.generate import check_cluster_endpoint
+from talos_stacks.machinery.releases.versions import ImageRef, Version, image_version, parse_tag, release_of
 from talos_stacks.migration.talos.node_address import own_address
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.releases.versions import ImageRef, Version, image_version, parse_tag, release_of
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 
 _IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")

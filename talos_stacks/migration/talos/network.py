@@ -8,11 +8,11 @@ from typing import Any
 
 from talos_stacks.machineconfig.link_settings import LinkSettings
 from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.releases.talos_features import LAST_V1ALPHA1_CONTRACT, uses_documents
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.releases.talos_features import LAST_V1ALPHA1_CONTRACT, uses_documents
-from talos_stacks.releases.versions import Contract
 from talos_stacks.topology.addresses import overlap, unroutable_range
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 

@@ -5,10 +5,10 @@ from typing import Any
 
 from talos_stacks.machineconfig.checks.machine import CONTROL_PLANE_FIELDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machinery.releases.talos_features import uses_hostname_document
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.releases.talos_features import uses_hostname_document
-from talos_stacks.releases.versions import Contract
 
 _HOSTNAME_KIND = "HostnameConfig"
 

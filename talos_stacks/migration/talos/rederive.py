@@ -36,6 +36,7 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.environment import render
 from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration, read_patches
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.bindings import VARIABLES
 from talos_stacks.migration.talos.included_files import INCLUSION
@@ -46,7 +47,6 @@ from talos_stacks.migration.talos.scopes import CLEARED, is_scope_condition
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.talos.writing import SecretCollector
 from talos_stacks.migration.yaml_writer import Expression, SecretReference
-from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Node, Topology
 
 _STRING = r'"(?:\\.|[^"\\\n])*"'

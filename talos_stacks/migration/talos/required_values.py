@@ -2,9 +2,9 @@
 
 from typing import Any
 
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import format_path
 from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.utilities.trees import walk
 
 
 def blanks_in(cluster: Any) -> dict[str, Blank]:

@@ -7,6 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.peers import UNLIKE_PEERS, lacks_custom_links
@@ -36,7 +37,6 @@ from talos_stacks.migration.talos.warnings import excluded_nodes, import_warning
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology import Topology, load
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 
 @dataclass(frozen=True)

@@ -6,9 +6,9 @@ from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml
 from talos_stacks.machinery.pki import generate_secrets
+from talos_stacks.machinery.releases.talos_features import FAST_SECRETS_CONTRACT
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.releases.talos_features import FAST_SECRETS_CONTRACT
 
 _SECRETBOX_HINT = (
     "add one to the running cluster first: generate it with `head -c 32 /dev/urandom | base64`, and apply it as"

@@ -9,14 +9,14 @@ from talos_stacks.findings import Finding, FindingsError, Location, show
 from talos_stacks.machineconfig.diff import compare, normalize_configs
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery import Bundle, GenerateArgs, generate_configuration
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS
+from talos_stacks.machinery.releases.talos_features import can_generate
+from talos_stacks.machinery.releases.versions import Contract, ImageRef, Version, release_of
 from talos_stacks.migration.talos.images import derive_images
 from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK, install_disk_of
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.network import network_of
-from talos_stacks.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS
-from talos_stacks.releases.talos_features import can_generate
-from talos_stacks.releases.versions import Contract, ImageRef, Version, release_of
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 

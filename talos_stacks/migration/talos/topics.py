@@ -8,13 +8,13 @@ from itertools import pairwise
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, kind_of, leaves
 from talos_stacks.machinery.fields import v1alpha1_field_of
+from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.migration.talos.derive_patches import APPENDED_LISTS
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.scopes import CLEARED, Scope
 from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.source_patches import SourceDocument, source_of
 from talos_stacks.migration.talos.units import Share
-from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.topology import Topology
 
 _FIRST, _LAST = 71, 79

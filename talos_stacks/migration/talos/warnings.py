@@ -6,8 +6,8 @@ from ipaddress import IPv4Address, IPv6Address
 from talos_stacks.findings import NOTHING, Finding, Location, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
 from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.releases.versions import ImageRef
 
 
 def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding]:

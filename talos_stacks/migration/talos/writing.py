@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from talos_stacks.core.secret_patterns import manifest_may_have_secret, without_certificates
 from talos_stacks.findings import Path, secret_placeholder
 from talos_stacks.machineconfig.embedded_yaml import has_only_yaml_characters
 from talos_stacks.machineconfig.paths import MAIN
@@ -25,7 +26,6 @@ from talos_stacks.migration.talos.topics import Placed
 from talos_stacks.migration.yaml_writer import Expression, SecretReference, block
 from talos_stacks.topology.secret_names import CLUSTER_CREDENTIALS, PROGRAM_CREDENTIALS
 from talos_stacks.topology.stackfile import PARTS
-from talos_stacks.utilities.secret_patterns import manifest_may_have_secret, without_certificates
 
 _TOP_LEVEL_KEYS = ("machine", "cluster")
 _PUBLIC_KEYS = frozenset(("acceptedCAs", "publicKey"))

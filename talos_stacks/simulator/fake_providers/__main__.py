@@ -4,7 +4,7 @@ import sys
 from importlib import import_module
 from types import ModuleType
 
-from talos_stacks.utilities.process import tune_garbage_collector
+from talos_stacks.core.process import tune_garbage_collector
 
 tune_garbage_collector()
 # The SDK imports these, but a plugin uses neither. Skipping them and the garbage collection saves 10% of the start-up.

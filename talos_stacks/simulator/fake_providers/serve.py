@@ -4,8 +4,8 @@ import asyncio
 import contextlib
 import sys
 
-from talos_stacks.lifecycle_provider.log import EngineLog
-from talos_stacks.lifecycle_provider.process import engine_address, serve_plugin
+from talos_stacks.engine.plugin.log import EngineLog
+from talos_stacks.engine.plugin.process import engine_address, serve_plugin
 from talos_stacks.simulator.fake_providers.resource import Provider
 from talos_stacks.simulator.fake_providers.servicer import Servicer
 

@@ -12,7 +12,6 @@ from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import plugin_pb2, provider_pb2_grpc
 from pulumi.runtime.proto import provider_pb2 as proto
 
-from talos_stacks.pulumi_state import urn_name, urn_type
 from talos_stacks.simulator.fake_providers import bridge
 from talos_stacks.simulator.fake_providers.call import Call, Context, InitError
 from talos_stacks.simulator.fake_providers.configuration import plain_configuration
@@ -36,6 +35,7 @@ from talos_stacks.simulator.fake_providers.resource import (
 )
 from talos_stacks.simulator.fake_providers.schema import Failure, check_properties, mark_secrets
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, decode, encode, has_unknown, without_nulls
+from talos_stacks.state import urn_name, urn_type
 
 Log = Callable[[str, str], Awaitable[None]]
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.pulumi_cli.locks import hold
+from talos_stacks.engine.locks import hold
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 State = dict[str, dict[str, Any]]

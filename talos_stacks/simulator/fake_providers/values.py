@@ -13,7 +13,7 @@ from typing import Any, Final
 from google.protobuf.struct_pb2 import Struct
 from google.protobuf.struct_pb2 import Value as Wire
 
-from talos_stacks.utilities.trees import walk
+from talos_stacks.core.trees import walk
 
 Value = Any
 Properties = dict[str, Value]

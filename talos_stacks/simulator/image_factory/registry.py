@@ -4,8 +4,8 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from talos_stacks.releases.compatibility import NEXT_TALOS, OLDEST_TALOS, SUPPORT
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.machinery.releases.compatibility import NEXT_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.simulator.image_factory.images import PLATFORMS
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
 

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.releases.compatibility import KUBEADM_ETCD
-from talos_stacks.releases.versions import Contract, read_version
+from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.machinery.releases.compatibility import KUBEADM_ETCD
+from talos_stacks.machinery.releases.versions import Contract, read_version
 from talos_stacks.simulator.tools import ETCD
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 API = "kubeadm.k8s.io/v1beta4"
 PKI = "/etc/kubernetes/pki"

@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import NodeSpec
 from talos_stacks.simulator.kubeadm.kubespray import local_proxy
 from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _ROLE = "node-role.kubernetes.io/control-plane"
 

@@ -7,10 +7,10 @@ import re
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.objects import API_ADDRESS
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 

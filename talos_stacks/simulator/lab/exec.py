@@ -5,12 +5,12 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.signals import forwarding, shell_code
+from talos_stacks.core import terminal_clock
+from talos_stacks.engine.signals import forwarding, shell_code
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import read
-from talos_stacks.utilities import terminal_clock
 
 
 def wrap_command(run: Run, command: Sequence[str]) -> list[str]:

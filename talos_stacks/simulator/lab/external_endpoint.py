@@ -8,12 +8,12 @@ import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.documents import bare_address
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.views import NodeView
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from talos_stacks.simulator.stackfile import StackFile, parse_address
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _POLL = 0.2  # real seconds
 

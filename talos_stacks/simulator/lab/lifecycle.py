@@ -11,13 +11,13 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+from talos_stacks.engine import processes
+from talos_stacks.engine.launcher import Launch
+from talos_stacks.engine.locks import hold
+from talos_stacks.engine.tools import PULUMI, ensure_tool
 from talos_stacks.findings import join_names, plural
+from talos_stacks.machinery.releases.versions import read_version
 from talos_stacks.project.release import installed_release
-from talos_stacks.pulumi_cli import processes
-from talos_stacks.pulumi_cli.launcher import Launch
-from talos_stacks.pulumi_cli.locks import hold
-from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
-from talos_stacks.releases.versions import read_version
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.reading import (

@@ -10,7 +10,7 @@ from functools import cached_property
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from talos_stacks.pulumi_cli.passphrase import cipher_of
+from talos_stacks.engine.passphrase import cipher_of
 
 
 class Passphrase:

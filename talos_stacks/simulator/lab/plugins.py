@@ -8,8 +8,8 @@ from pathlib import Path
 from shlex import join, quote
 
 from talos_stacks.cli.deployed.labs import ONLY_IN_LAB
-from talos_stacks.internal_variables import RELAYS_MESSAGES
-from talos_stacks.pulumi_cli.shims import write_language_host, write_script
+from talos_stacks.core.internal_variables import RELAYS_MESSAGES
+from talos_stacks.engine.shims import write_language_host, write_script
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.topology.platforms import PROVIDERS
@@ -58,7 +58,7 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     write_language_host(run.bin, pulumi)
     if not shutil.which("pulumi-resource-pulumi-python"):
         write_script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])
-    write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.lifecycle_provider"])
+    write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.engine.plugin"])
     for name in FAKE_PROVIDERS:
         if not uses_real_plugins() or name in PLATFORM_PROVIDERS:
             write_script(

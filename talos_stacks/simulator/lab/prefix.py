@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from talos_stacks.internal_variables import LAB_PREFIX
+from talos_stacks.core.internal_variables import LAB_PREFIX
 from talos_stacks.project import find_project
 
 

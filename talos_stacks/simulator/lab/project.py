@@ -17,12 +17,12 @@ from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.engine.locks import hold
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project import DATA, PROJECT
-from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator import control
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError

@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 from urllib.parse import urlsplit
 
+from talos_stacks.core.process import tune_garbage_collector
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.networking import external_network, namespace, remote_access
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile, read
-from talos_stacks.utilities.process import tune_garbage_collector
 
 if TYPE_CHECKING:
     from talos_stacks.simulator.image_factory.registry import Registry

@@ -7,11 +7,11 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from talos_stacks.core import tokens
+from talos_stacks.engine import processes
+from talos_stacks.engine.lock_holders import holders_in_files
+from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli import processes
-from talos_stacks.pulumi_cli.lock_holders import holders_in_files
-from talos_stacks.pulumi_cli.statefiles import StateFiles
-from talos_stacks.pulumi_state import tokens
 from talos_stacks.simulator.journal import Entry, Journal, JournalEvent
 from talos_stacks.simulator.networking.namespace import ancestors
 from talos_stacks.simulator.run import Run

@@ -5,8 +5,8 @@ Only names and value types are checked. The error texts are those of kube-apiser
 
 import re
 
-from talos_stacks.component_arguments import FLAG, table_of
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.component_arguments import FLAG, table_of
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.simulator.machine.documents import Document, section
 
 _VALUES = {

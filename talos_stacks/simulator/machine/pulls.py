@@ -6,8 +6,8 @@ Sources: Talos v1.14.0-rc.1, internal/pkg/containers/image, and the exponential 
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
-from talos_stacks.releases.compatibility import NEWEST_TALOS, OLDEST_TALOS, SUPPORT
-from talos_stacks.releases.versions import Contract, ImageRef
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.machinery.releases.versions import Contract, ImageRef
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.context import BootContext

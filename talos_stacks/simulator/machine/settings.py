@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
 from talos_stacks.machinery.fields import SECRETBOX_KEY
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.simulator.machine import links
 from talos_stacks.simulator.machine.documents import Document, decode_ca, find_secrets, section
 from talos_stacks.simulator.machine.pki import CertificateAuthority

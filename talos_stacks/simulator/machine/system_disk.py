@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.machinery.releases.versions import ImageRef
 
 
 @dataclass(frozen=True)

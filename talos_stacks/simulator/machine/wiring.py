@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from functools import cached_property
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_interface, ip_network
 
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine import firewall, links
 from talos_stacks.simulator.machine.documents import bare_address
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 from talos_stacks.simulator.machine.settings import Settings
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _REMOTE = {4: "198.51.100.200", 6: "2001:db8:ffff::200"}
 """The address of an operator whom no firewall rule locates."""

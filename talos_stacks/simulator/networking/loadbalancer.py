@@ -6,9 +6,9 @@ import itertools
 import socket
 from collections.abc import Callable, Sequence
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.networking import loopback
 from talos_stacks.simulator.stackfile import StackFile
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _CHUNK = 1 << 16  # bytes
 

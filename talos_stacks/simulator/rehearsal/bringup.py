@@ -8,16 +8,17 @@ from dataclasses import dataclass, replace
 from shlex import quote
 
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
+from talos_stacks.core import terminal_clock
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.internal_variables import LAB_PREFIX
+from talos_stacks.engine.erasure.erasure_text import Descriptions
+from talos_stacks.engine.lock_holders import holders_in_files
+from talos_stacks.engine.locks import hold
+from talos_stacks.engine.processes import wait_until
+from talos_stacks.engine.stack import project_name
+from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.findings import join_names
-from talos_stacks.internal_variables import LAB_PREFIX
 from talos_stacks.machinery.values import get
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.erasure.erasure_text import Descriptions
-from talos_stacks.pulumi_cli.lock_holders import holders_in_files
-from talos_stacks.pulumi_cli.locks import hold
-from talos_stacks.pulumi_cli.processes import wait_until
-from talos_stacks.pulumi_cli.stack import project_name
-from talos_stacks.pulumi_cli.statefiles import StateFiles
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import JournalEvent
@@ -34,7 +35,6 @@ from talos_stacks.simulator.rehearsal.starting_point import RunningLab, Starting
 from talos_stacks.simulator.rehearsal.update import deploy
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
-from talos_stacks.utilities import terminal_clock
 
 _SETTLE_TIMEOUT = 30.0  # seconds
 _EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."

@@ -5,7 +5,7 @@ import signal
 import threading
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.pulumi_cli.processes import descendants_with, send_signal
+from talos_stacks.engine.processes import descendants_with, send_signal
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab import lifecycle

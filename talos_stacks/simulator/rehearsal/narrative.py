@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.output.html_report import Figure, format_seconds
 from talos_stacks.findings import join_names, plural
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.rehearsal.replay import Gap, History, MachineHistory, State

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
-from talos_stacks.pulumi_cli.erasure.erasure_text import Descriptions
+from talos_stacks.engine.erasure.erasure_text import Descriptions
 
 
 class Kind(StrEnum):

@@ -13,9 +13,9 @@ from typing import Any
 from talos_stacks.cli.output.erasures import format_erasures
 from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.core.console.wrapping import keep_whole, wrap
+from talos_stacks.engine.launcher import Launch
 from talos_stacks.findings import join_names, plural
-from talos_stacks.pulumi_cli.console.wrapping import keep_whole, wrap
-from talos_stacks.pulumi_cli.launcher import Launch
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome

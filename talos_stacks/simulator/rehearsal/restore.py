@@ -5,6 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from talos_stacks.core import terminal_clock
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
@@ -13,7 +14,6 @@ from talos_stacks.simulator.lab.lifecycle import Log
 from talos_stacks.simulator.rehearsal import bringup
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
-from talos_stacks.utilities import terminal_clock
 
 
 def rehearse_restore(

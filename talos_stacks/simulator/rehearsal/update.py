@@ -8,10 +8,10 @@ from dataclasses import replace
 
 from talos_stacks.cli.deployed.update import UpdateResult, run_update
 from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.internal_variables import REHEARSAL_BASE
-from talos_stacks.pulumi_cli.console.hints import address_hints
-from talos_stacks.pulumi_cli.erasure.erasure_text import Descriptions
-from talos_stacks.pulumi_cli.launcher import Launch
+from talos_stacks.core.console.hints import address_hints
+from talos_stacks.core.internal_variables import REHEARSAL_BASE
+from talos_stacks.engine.erasure.erasure_text import Descriptions
+from talos_stacks.engine.launcher import Launch
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab.exec import wrap_command

@@ -6,8 +6,8 @@
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.tools import HELM, PULUMI, Tool
-from talos_stacks.pulumi_cli.tools.release import Release
+from talos_stacks.engine.tools import HELM, PULUMI, Tool
+from talos_stacks.engine.tools.release import Release
 
 ETCD = Tool(
     name="etcd",

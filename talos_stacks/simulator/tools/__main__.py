@@ -2,7 +2,7 @@
 
 import sys
 
-from talos_stacks.pulumi_cli.tools import ToolError, ensure_tool
+from talos_stacks.engine.tools import ToolError, ensure_tool
 from talos_stacks.simulator.tools import TOOLS
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.releases.talos_features import has_vip_documents
+from talos_stacks.machinery.releases.talos_features import has_vip_documents
 from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.rules.network import node_addresses
 from talos_stacks.topology.topology import Topology

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, did_you_mean
-from talos_stacks.releases.compatibility import NEXT_TALOS, SUPPORT
-from talos_stacks.releases.talos_features import lacks_official_installer
-from talos_stacks.releases.versions import parse_tag
+from talos_stacks.machinery.releases.compatibility import NEXT_TALOS, SUPPORT
+from talos_stacks.machinery.releases.talos_features import lacks_official_installer
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.topology.extensions import ALIASES, EXTENSIONS
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.overlays import OVERLAYS

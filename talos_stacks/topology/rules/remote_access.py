@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import Finding
 from talos_stacks.topology.topology import Topology
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _ENDPOINTS = ("remoteAccess", "talosEndpoints")
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, Path
-from talos_stacks.releases.compatibility import (
+from talos_stacks.machinery.releases.compatibility import (
     KUBERNETES_RANGES,
     NEWEST_TALOS,
     NEXT_KUBERNETES,
@@ -12,8 +12,8 @@ from talos_stacks.releases.compatibility import (
     OLDEST_TALOS,
     SUPPORT,
 )
-from talos_stacks.releases.talos_features import encrypts_in_steps
-from talos_stacks.releases.versions import Version
+from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.topology.contract_raise import declinable_defaults
 from talos_stacks.topology.topology import Topology
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding, Location, Path, show
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.machinery.yaml.limits import MAX_NODES
@@ -14,7 +15,6 @@ from talos_stacks.topology.key_tree import EXTENDS
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError, StackFileError, decode_text, yaml_errors
 from talos_stacks.topology.stackfile.values import KEYS, PARTS, Reader, is_encrypted
-from talos_stacks.utilities.trees import walk
 
 MAX_FILES = 32
 MAX_LEVELS = 8

@@ -5,13 +5,13 @@ from dataclasses import dataclass, field
 from functools import reduce
 from typing import Any
 
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding
 from talos_stacks.topology.key_tree import EXTENDS, KeyTree
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.layers import FileReader, Layer, read_layers
 from talos_stacks.topology.stackfile.origins import ValueOrigins
-from talos_stacks.utilities.trees import walk
 
 _UNSET = object()
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks import findings
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, nearest
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
@@ -29,7 +30,6 @@ from talos_stacks.topology.stackfile.syntax import (
     yaml_errors,
 )
 from talos_stacks.topology.stackfile.values import PARTS, Reader, is_cluster_key, keys_of, short_key
-from talos_stacks.utilities import limits
 
 CLUSTER = f"{PROJECT}:cluster"
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")

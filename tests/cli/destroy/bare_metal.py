@@ -7,17 +7,18 @@ from unittest.mock import AsyncMock, Mock, patch
 import psutil
 from pulumi.provider.experimental.property_value import PropertyValue
 
-from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle_provider.plugin import Plugin
-from talos_stacks.lifecycle_provider.resources import RESOURCES
-from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
-from talos_stacks.pulumi_cli import invocation
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine import invocation
+from talos_stacks.engine.plugin.plugin import Plugin
+from talos_stacks.engine.plugin.resources import RESOURCES
+from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.state import StateIndex
 from tests.cli.destroy.support import CLUSTER, DESTROY
 from tests.cli.states import secret
-from tests.deployed.entries import resource
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node_removal.in_memory import membership
+from tests.state.entries import resource
 
 PROVIDER = resource("pulumi:providers:talos-lifecycle", "machines", id="provider")
 PLATFORM = resource(tokens.BARE_METAL_PLATFORM, "platform")

@@ -4,13 +4,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.program_report import ProgramReport
+from talos_stacks.state.report import ProgramReport
 from tests.cli.destroy.support import CLUSTER, write_stack
 from tests.cli.memory_pulumi import memory_pulumi
-from tests.deployed.entries import configured
-from tests.deployed.proxmox_host import POOL, PROVIDER, TOKEN, VM, ProxmoxHost
 from tests.e2e.support.small import small_cluster
+from tests.lifecycle.updates.proxmox_host import POOL, PROVIDER, TOKEN, VM, ProxmoxHost
 from tests.network import mock_http
+from tests.state.entries import configured
 
 
 @pytest.fixture(autouse=True)

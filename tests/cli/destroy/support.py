@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 
 DESTROY = ("destroy", "--stack", "lab")
 CLUSTER = {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}::copy", "type": tokens.CLUSTER}

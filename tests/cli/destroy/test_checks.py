@@ -7,17 +7,17 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.errors import ProxiedError
-from talos_stacks.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER, INPUTS_REPORT
-from talos_stacks.internal_variables import DESTROY as DESTROYED_STACK
-from talos_stacks.machine_identity import Roster
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import ANSWERING_NODES, DEPLOYED_ROSTER, INPUTS_REPORT
+from talos_stacks.core.internal_variables import DESTROY as DESTROYED_STACK
+from talos_stacks.core.machine_identity import Roster
 from talos_stacks.machinery import client_certificate
-from talos_stacks.pulumi_state import tokens
 from tests.cli.answers import assert_declined
 from tests.cli.destroy.support import CLUSTER, DESTROY, targets, write_stack
 from tests.cli.states import exported
 from tests.cli.updates import Keyboard
-from tests.deployed.entries import behind_gateway, configured, membership, migrating, resource
 from tests.e2e.support.small import small_cluster
+from tests.state.entries import behind_gateway, configured, membership, migrating, resource
 
 SECRETS = resource(tokens.SECRETS, "machine-secrets", protect=True)
 IMPORTED_SECRETS = resource(tokens.SECRETS, "machine-secrets", importID="secrets.yaml")

@@ -5,8 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks import progress
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import progress, tokens
 from tests.cli.destroy.support import DESTROY
 
 BUCKET = "aws:s3/bucket:Bucket"

@@ -2,11 +2,11 @@
 
 import pytest
 
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.pulumi_state.host_outage import HostOutage
+from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.report import ProgramReport
 from tests.cli.destroy.support import CLUSTER, DESTROY
 from tests.cli.updates import Keyboard
-from tests.deployed.proxmox_host import POOL, PROVIDER, VM, platform, vm
+from tests.lifecycle.updates.proxmox_host import POOL, PROVIDER, VM, platform, vm
 from tests.network import mock_http
 
 pytestmark = pytest.mark.usefixtures("host")

@@ -7,8 +7,8 @@ import pytest
 from tests.cli.answers import assert_declined
 from tests.cli.destroy.support import DESTROY, targets
 from tests.cli.updates import Keyboard
-from tests.deployed.entries import membership
-from tests.deployed.proxmox_host import VM, vm
+from tests.lifecycle.updates.proxmox_host import VM, vm
+from tests.state.entries import membership
 
 
 @pytest.fixture(autouse=True)

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from tests.cli.destroy.bare_metal import BareMetalStack
 from tests.cli.destroy.support import write_stack
 from tests.e2e.support.small import small_cluster

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos import Code
+from talos_stacks.core import tokens
 from talos_stacks.machinery import client_certificate, generate_secrets
-from talos_stacks.pulumi_state import tokens
 from tests.cli.destroy.bare_metal import SECRETS, BareMetalStack
 from tests.cli.destroy.support import write_stack
 from tests.cli.states import exported

@@ -10,13 +10,13 @@ from functools import cache, partial
 from pathlib import Path
 from types import SimpleNamespace
 
-from talos_stacks.deployed.state import AppliedConfig
-from talos_stacks.health.etcd import DATA
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.lifecycle.health.etcd import DATA
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile, encrypt
 from talos_stacks.lifecycle.snapshots.origin import Member
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.state.deployed import AppliedConfig
 from tests.cli.states import deployed_state
 from tests.lifecycle.snapshots.files import cluster_snapshot
 from tests.memory_cluster.machine import CLUSTER_NAME

@@ -7,12 +7,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.engine.lock_holders import current_holders
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_lock import hold_stack_lock
+from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.origin import Member
-from talos_stacks.pulumi_cli.lock_holders import current_holders
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 from tests.cli.answers import assert_declined
 from tests.cli.etcd_restore.project import RESTORED, SNAPSHOT, checkpoints, node_entry, secrets
 from tests.cli.updates import Keyboard

@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.cli.commands.up import all_stacks, order_gate
 from talos_stacks.cli.commands.up.readiness import Readiness
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.internal_variables import LAB_PREFIX
+from talos_stacks.core.internal_variables import LAB_PREFIX
 from tests.checkout import ROOT
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import Keyboard, fake_updates

@@ -3,7 +3,7 @@
 import json
 import os
 
-from tests.pulumi_cli.lock_holders import lock_of
+from tests.engine.lock_holders import lock_of
 
 
 def raise_alarm(memory, kind):

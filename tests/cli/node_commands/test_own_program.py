@@ -8,21 +8,21 @@ import pytest
 
 from talos_stacks.cli.commands.status import collect
 from talos_stacks.cli.deployed import backend
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.effects import Inspection
 from talos_stacks.lifecycle.rollout.compare import compare_cluster
-from talos_stacks.lifecycle.rollout.difference import NodeState
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.differences import Differences
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, begun_output
-from talos_stacks.pulumi_state.program_topology import TOPOLOGY
+from talos_stacks.state.begun_update import BEGUN, begun_output
+from talos_stacks.state.difference import NodeState
+from talos_stacks.state.program_topology import TOPOLOGY
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report.differences import Differences
 from talos_stacks.topology import load
 from tests.checkout import ROOT
 from tests.cli.destroy.support import CLUSTER, write_stack
 from tests.cli.memory_pulumi import MISSING
 from tests.cli.states import secret
 from tests.cli.updates import fake_updates, step
-from tests.deployed.entries import resource
+from tests.state.entries import resource
 from tests.versions import NEXT_TALOS_PATCH
 
 SERVER = "hcloud:index/server:Server"

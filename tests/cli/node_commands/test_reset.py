@@ -7,11 +7,11 @@ import pytest
 
 from talos_stacks.cli.commands import reset
 from talos_stacks.clients.talos import Code
+from talos_stacks.engine.ports import port_access
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.pulumi_cli.ports import port_access
 from tests.cli.destroy.support import write_stack
-from tests.deployed.entries import behind_gateway
 from tests.memory_cluster.errors import RpcError
+from tests.state.entries import behind_gateway
 
 LABEL = "--system-labels-to-wipe"
 

@@ -19,10 +19,10 @@ from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row
+from talos_stacks.core import tokens
+from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.progress import activity, importing, still_waiting
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
-from talos_stacks.progress import activity, importing, still_waiting
-from talos_stacks.pulumi_cli.console.wrapping import wrap
-from talos_stacks.pulumi_state import tokens
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()
 STEPS = b"".join(line for line in EVENTS.splitlines(keepends=True) if not re.search(b'"(error|warning)"', line))

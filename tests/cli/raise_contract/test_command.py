@@ -10,7 +10,7 @@ from talos_stacks.machineconfig import PlanError
 from talos_stacks.machineconfig.contracts.both_forms import both_forms, without_unused_form
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.impact import FORMAT, Impact, effects_of_texts
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.versions import Contract
 from tests.cli.raise_contract.support import (
     MANY_FIELDS,
     MORE_KEYS,

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, drain
+from talos_stacks.core.progress import EventKind, ProgressEvent
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
-from talos_stacks.progress import EventKind, ProgressEvent
 from tests.clients.kubernetes.server import Api, Json, node, pod
 
 

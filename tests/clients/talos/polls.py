@@ -1,7 +1,7 @@
 """Short waits for health conditions."""
 
-from talos_stacks.health.conditions import RUNS_KUBERNETES, WORKER, first_unmet
-from talos_stacks.health.polling import Backoff, WaitOptions, wait
+from talos_stacks.lifecycle.health.conditions import RUNS_KUBERNETES, WORKER, first_unmet
+from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions, wait
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos.machines import FakeCluster
 

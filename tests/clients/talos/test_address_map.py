@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks.clients.talos import Client, TalosError, address_map, https
-from talos_stacks.health.conditions import API_RESPONDS, KUBERNETES
-from talos_stacks.health.polling import WaitOptions, wait
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBERNETES
+from talos_stacks.lifecycle.health.polling import WaitOptions, wait
 from tests.clients.talos import machines
 
 

@@ -12,10 +12,10 @@ import pytest
 from talos_stacks.clients.talos import Client, Code, TalosError, decode
 from talos_stacks.clients.talos.errors import WrongMachineError
 from talos_stacks.clients.talos.guard import Guard
-from talos_stacks.health.conditions import API_RESPONDS, INSTALLED
-from talos_stacks.health.polling import wait
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, INSTALLED
+from talos_stacks.lifecycle.health.polling import wait
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.machine_identity import MachineIdentity, Roster
 from tests.clients.talos import machines
 from tests.simulator.machine.lab import running
 

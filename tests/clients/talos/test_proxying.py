@@ -11,10 +11,10 @@ from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.talos import Client, Code, TalosError, address_map
 from talos_stacks.clients.talos.address_map import Proxies
 from talos_stacks.clients.talos.errors import EndpointError, ProxiedError
-from talos_stacks.health import etcd
-from talos_stacks.health.conditions import KUBERNETES, control_plane, in_maintenance
-from talos_stacks.health.polling import WaitOptions, wait
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.conditions import KUBERNETES, control_plane, in_maintenance
+from talos_stacks.lifecycle.health.polling import WaitOptions, wait
 from talos_stacks.lifecycle.node.direct_route import without_direct_route
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.clients.talos import Client, Code, TalosError, guard
 from talos_stacks.clients.talos.errors import WrongMachineError
-from talos_stacks.machine_identity import MachineIdentity, Roster
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from tests.memory_cluster.errors import RpcError
 
 

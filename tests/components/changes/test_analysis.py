@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.state.deployed import DeployedState
 from tests.components.changes.support import (
     change_of,
     combined,

@@ -10,7 +10,7 @@ from talos_stacks.components.changes.change import StackChange
 from talos_stacks.clients.talos.manifests import declared, settings_digest
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.charts import with_header
-from talos_stacks.pulumi_state import StateResource
+from talos_stacks.state import StateResource
 from talos_stacks.topology import load
 from tests.components.changes.forms import FORMS, cluster
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, notes, read_state, warnings

@@ -2,8 +2,8 @@
 
 import pytest
 
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.topology.contract_raise import raise_record
 from tests.components.changes.support import Edit, combined, errors_for, lab_plan, notes_for, versions
 from tests.versions import CONTRACT, PREVIOUS_CONTRACT, PREVIOUS_TALOS

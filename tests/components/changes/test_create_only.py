@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.deployed.state import AppliedConfig
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
+from talos_stacks.state.deployed import AppliedConfig
 from tests.components.changes.support import Edit, change_of, lab_plan, notes, warnings, warnings_for
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 from tests.versions import CONTRACT

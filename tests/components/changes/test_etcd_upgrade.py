@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.deployed.state import InstalledTalos
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, ETCD
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, ETCD
+from talos_stacks.state.deployed import InstalledTalos
 from tests.components.changes.support import (
     change_of,
     combined,

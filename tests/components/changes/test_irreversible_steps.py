@@ -6,9 +6,9 @@ import pytest
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.irreversible_steps import irreversible_steps
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, ETCD
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, ETCD
+from talos_stacks.state.deployed import DeployedState
 from tests.components.changes.support import PLATFORM, change_of, edit_node, unchanged, versions
 from tests.topology.stacks import valid
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT

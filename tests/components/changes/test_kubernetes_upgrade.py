@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.releases.compatibility import kubernetes_upgrade_path_error
+from talos_stacks.machinery.releases.compatibility import kubernetes_upgrade_path_error
 from tests.components.changes.support import change_of, errors, errors_for, lab_plan, notes, versions
 from tests.documents import document
 from tests.versions import (

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 from talos_stacks.components.changes.change import StackChange
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
-from talos_stacks.releases.compatibility import MIGRATION_TALOS
+from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
+from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged
 from tests.topology import stacks
 from tests.topology.stacks import valid

@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.network_changes import can_break_connections, ne
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.pod_impact import pod_impacts
 from talos_stacks.machineconfig.redaction import redact_rendered, secret_paths
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.topology import load
 from tests import versions
 from tests.components.changes.forms import FORMS, KEPT_PARTS, cluster

@@ -4,8 +4,8 @@ import pytest
 from talos_stacks.components.changes.analysis import ERRORS, analyze
 from talos_stacks.components.changes.change import StackChange
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.state.deployed import DeployedState
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state
 from tests.e2e.support.small import small_cluster
 

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from talos_stacks.deployed.state import InstalledTalos
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, upgrade_path_error
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, upgrade_path_error
+from talos_stacks.state.deployed import InstalledTalos
 from tests.components.changes.support import (
     Edit,
     change_of,

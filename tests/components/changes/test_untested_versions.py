@@ -5,7 +5,7 @@ from pyrage.x25519 import Identity
 from talos_stacks.components.changes.irreversible_steps import UNTESTED_UPGRADE, irreversible_steps
 
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS, NEXT_KUBERNETES, NEXT_TALOS
+from talos_stacks.machinery.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS, NEXT_KUBERNETES, NEXT_TALOS
 from tests.components.changes.support import change_of, combined, errors, lab_plan, versions, warnings
 from tests.documents import document
 from tests.machineconfig.queries import findings_of

@@ -12,10 +12,10 @@ from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.observations import Observations
 
-from talos_stacks.deployed.state import InstalledTalos
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.version_changes.table import SUMMARIES, VERSION_CHANGES
-from talos_stacks.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.state.deployed import InstalledTalos
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state, warnings
 from tests.docs.outputs import assert_documented
 from tests.documents import document

@@ -20,8 +20,8 @@ from pulumi.runtime import rpc
 from pulumi.runtime.proto import provider_pb2 as proto
 from pulumi.runtime.proto import resource_pb2
 
-from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode, encode
+from talos_stacks.state import resource_kind, resource_name
 from tests.components.mocked import Mocks, RecordingMonitor, Request
 from tests.components.platforms.plugin import LocalPlugin, StepError
 from tests.components.platforms.sites import Site

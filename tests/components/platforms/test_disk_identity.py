@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pulumi
 import pytest
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster

@@ -7,8 +7,8 @@ from unittest.mock import patch
 import pulumi
 import pytest
 
-from talos_stacks.pulumi_state import machines_by_node
 from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.state import machines_by_node
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import KINDS, Site

@@ -10,8 +10,8 @@ import pytest
 from grpclib.client import Channel
 from talos_stacks.components.nodes.guarded_data import GuardedData
 
-from talos_stacks.internal_variables import CHECK_DELETION
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CHECK_DELETION
 from tests.advice.reading import replaced_urns
 from tests.components import every_key
 from tests.components.every_key import edited, locations, section

@@ -5,10 +5,10 @@ import asyncio
 import pulumi
 import pytest
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.program_report.machine_text import describe_change
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
+from talos_stacks.state.report.machine_text import describe_change
 from talos_stacks.topology import Topology
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site

@@ -9,12 +9,12 @@ from pulumi.provider.experimental.property_value import PropertyValue
 from pulumi.provider.experimental.provider import DeleteRequest, InvokeRequest
 
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
-from talos_stacks.deployed.leaving_vms import GUARD_VMS, LeavingVms
-from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle_provider.log import EngineLog
-from talos_stacks.lifecycle_provider.plugin import Plugin
-from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin.log import EngineLog
+from talos_stacks.engine.plugin.plugin import Plugin
+from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.platforms.proxmox.leaving_vms import GUARD_VMS, LeavingVms
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import Mocks
 from tests.components.platforms.proxmox import WORKER, cluster, deployed, stack, worker_vm

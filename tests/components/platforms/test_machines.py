@@ -7,9 +7,9 @@ from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.node_changes import check_retiring_nodes
 from talos_stacks.components.state.previous import PreviousState
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_state import creation_error, machines_by_node, resource_kind
+from talos_stacks.state import creation_error, machines_by_node, resource_kind
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology.platforms import PROVIDERS
 from tests.components.changes.support import PLATFORM, ROOT
 from tests.components.mocked import requests

@@ -16,7 +16,7 @@ from talos_stacks.components.nodes.openstack.guest_agent import PROPERTY
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, UnusableError
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from talos_stacks.simulator.fake_providers.openstack.balancer import OCTAVIA_PROVIDER
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
 from talos_stacks.simulator.fake_providers.store import Store

@@ -5,8 +5,8 @@ import re
 import pulumi
 import pytest
 
-from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state import StateIndex
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.proxmox import WORKER, cluster, worker_vm
 from tests.components.platforms.proxmox_shell import follow

@@ -7,8 +7,8 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 
-from talos_stacks.internal_variables import CHECK_DELETION
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CHECK_DELETION
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.proxmoxve.vm import Vm
 from talos_stacks.simulator.fake_providers.resource import ProviderError

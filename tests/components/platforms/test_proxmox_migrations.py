@@ -9,9 +9,9 @@ from talos_stacks.components.nodes.proxmox.migration_rules import obstacles, rea
 
 from talos_stacks.clients.proxmox import Client
 from talos_stacks.clients.proxmox_vm import observe_vm
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.vm_migrations import MIGRATE
+from talos_stacks.core import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state.vm_migrations import MIGRATE
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox import CSI_DISK, REPLACE, UPDATE, WORKER, cluster, worker_vm

@@ -13,11 +13,11 @@ import pytest
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.components import machines as program
-from talos_stacks.internal_variables import CHECK_DELETION, CONFIRMED_INPUTS, UNREACHABLE_VMS
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.host_outage import HostOutage, mark, marked_vms, unmark
+from talos_stacks.core.internal_variables import CHECK_DELETION, CONFIRMED_INPUTS, UNREACHABLE_VMS
 from talos_stacks.simulator.fake_providers.proxmoxve import hosts
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state import StateIndex
+from talos_stacks.state.host_outage import HostOutage, mark, marked_vms, unmark
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step

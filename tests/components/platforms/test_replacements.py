@@ -8,10 +8,10 @@ from typing import Any
 import pulumi
 import pytest
 
-from talos_stacks.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.pulumi_state import StateIndex, StateResource, machines_by_node, resource_kind
-from talos_stacks.pulumi_state.erasures import has_storage, storage_key
+from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.state import StateIndex, StateResource, machines_by_node, resource_kind
+from talos_stacks.state.erasures import has_storage, storage_key
 from tests.advice.reading import replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step

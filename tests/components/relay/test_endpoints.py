@@ -8,10 +8,10 @@ import pulumi
 import pytest
 from talos_stacks.components.relay.endpoints import RelayEndpoints
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.pulumi_state import StateResource
+from talos_stacks.state import StateResource
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 
 NODE, RELAY, STALE = SimpleNamespace(name="a", hold=False), "127.0.0.1:2", "127.0.0.1:1"
 INPUTS = {"node": "fd00::1", "machineConfigurationInput": "old"}

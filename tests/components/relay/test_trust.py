@@ -6,10 +6,10 @@ from unittest.mock import AsyncMock
 import pytest
 from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.health.reconfigure import RECONFIGURE
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.pulumi_state import StateResource
+from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.state import StateResource
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.topology import load
 from tests.components.options import cluster
 from tests.e2e.support.small import small_cluster

@@ -6,10 +6,10 @@ import pulumi
 import pytest
 from talos_stacks.components.resources.kubernetes import _image_inputs, public_images
 
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.final_config import build_final_config
+from talos_stacks.state.deployed import DeployedState
 from tests.projects import write_files
 from tests.versions import CONTRACT_1_13, DEFAULT
 

@@ -11,7 +11,7 @@ from talos_stacks.components.update.unfinished_update import StoredUpdate
 
 from talos_stacks.clients.kubernetes import DrainError, KubernetesError
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError

@@ -12,10 +12,10 @@ from talos_stacks.components.rollout.machine_change import PowerBehavior
 
 from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec, VolumeStatusSpec
-from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
+from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node.outages import steps

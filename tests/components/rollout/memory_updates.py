@@ -25,21 +25,21 @@ from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Progress
 from talos_stacks.clients.talos import ApplyMode
-from talos_stacks.deployed.catch_up import catch_up, find_drift
-from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.deployed.planning import plan_changes
-from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos, kubernetes_images
-from talos_stacks.deployed.update_record import UpdateRecord
+from talos_stacks.core import tokens
+from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
+from talos_stacks.lifecycle.updates.catch_up import catch_up, find_drift
+from talos_stacks.lifecycle.updates.planning import plan_changes
+from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.begun_update import BegunUpdate
+from talos_stacks.state.begun_update import BegunUpdate
+from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos, kubernetes_images
+from talos_stacks.state.pending import PendingChanges
 from tests.components.changes.support import PLATFORM, errors, notes
 from tests.components.rollout.memory_program import STEP_ERRORS, run_program
 from tests.components.rollout.memory_stack import NEEDS_REBOOT

@@ -12,8 +12,7 @@ from talos_stacks.components.rollout.address_moves import AddressMoves
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.machine_change import PowerBehavior
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
@@ -21,7 +20,8 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import generate_configuration
-from talos_stacks.pulumi_state.inputs import reboot_causes
+from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
+from talos_stacks.state.inputs import reboot_causes
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.checkout import ROOT
 from tests.documents import document

@@ -6,9 +6,9 @@ from typing import Any
 from unittest.mock import AsyncMock
 
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.quorum import Decision
-from talos_stacks.health.workload.spec import WorkloadCheck
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.quorum import Decision
+from talos_stacks.lifecycle.health.workload.spec import WorkloadCheck
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.rollout.health import HealthProbe

@@ -6,13 +6,13 @@ import pytest
 from talos_stacks.components.rollout.address_moves import AddressMoves
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.checkout import ROOT
 from tests.cli.machines import member
 from tests.simulator.machine.etcd_load import keep_writing, outrun_absent_member

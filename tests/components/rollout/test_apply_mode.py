@@ -4,8 +4,8 @@ import pulumi
 import pytest
 from talos_stacks.components.rollout.apply_mode import choose_apply_mode
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 
 
 def deployed(mode, **fields):

@@ -15,8 +15,8 @@ from talos_stacks.components.rollout.planner import Planner
 from talos_stacks.components.rollout.rebuild_order import RebuildOrder
 from talos_stacks.components.rollout.registry import NodeRegistry
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 from tests.components.mocked import requests
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology, settle, zoned_topology
 from tests.e2e.support.rehearsal import CHECKOUT

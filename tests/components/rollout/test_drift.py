@@ -12,15 +12,15 @@ from talos_stacks.components.update import drift
 
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.clients.kubernetes import Node
-from talos_stacks.deployed.catch_up import find_drift
-from talos_stacks.deployed.found_work import found_work, with_found_work
-from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.internal_variables import CONFIRMED_DRIFT, PRECEDES_UPDATE
+from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, PRECEDES_UPDATE
+from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
+from talos_stacks.lifecycle.updates.catch_up import find_drift
+from talos_stacks.lifecycle.updates.found_work import found_work, with_found_work
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
-from talos_stacks.program_report.file import start_report
+from talos_stacks.state.pending import PendingChanges
+from talos_stacks.state.report.file import start_report
 from tests.components.rollout.memory_updates import NODES, Commit, Stack
 from tests.memory_cluster.errors import HttpError
 from tests.reports import reported

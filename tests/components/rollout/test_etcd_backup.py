@@ -11,14 +11,14 @@ from talos_stacks.components.rollout import etcd_backup
 from talos_stacks.components.runtime.registry import ProgramRegistry
 
 from talos_stacks.components import cluster
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.internal_variables import REHEARSAL_FOLDER
+from talos_stacks.core.internal_variables import REHEARSAL_FOLDER
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import precaution
 from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys
 from talos_stacks.machinery import generate_secrets
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.components.mocked import requests
 from tests.components.rollout.support import CREDENTIALS, lab_topology
 from tests.e2e.support.small import small_cluster

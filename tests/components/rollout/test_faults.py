@@ -10,9 +10,9 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.workload.spec import SKIP
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
@@ -133,7 +133,7 @@ async def cluster(deployed, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.SETTLE", 0.3)
     monkeypatch.setattr("talos_stacks.lifecycle.rollout.effects.RETRY_SECONDS", 0)
     monkeypatch.setattr("talos_stacks.lifecycle.rollout.scheduler.HEAD_START", 0)  # No other node asks for a slot.
-    monkeypatch.setattr("talos_stacks.health.lease.DEFAULT_DURATION", 6)
+    monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 6)
     monkeypatch.delenv(SKIP, raising=False)
     await deployed.reset()
     return deployed
@@ -269,7 +269,7 @@ async def test_holder_gives_the_vip_up_while_its_etcd_member_works(cluster, path
 
 async def test_holder_that_already_runs_the_config_keeps_the_vip(cluster, monkeypatch):
     """A rotation changes the nodes first, and the state afterward."""
-    monkeypatch.setattr("talos_stacks.health.vip.hand_off", hand_off := AsyncMock())
+    monkeypatch.setattr("talos_stacks.lifecycle.health.vip.hand_off", hand_off := AsyncMock())
     holder, flag = cluster.vip_holder(), document("KubeAPIServerConfig", extraArgs={"v": "3"})
     await Update(cluster, holder, flag).apply_config()
     assert hand_off.call_count == 1
@@ -279,7 +279,7 @@ async def test_holder_that_already_runs_the_config_keeps_the_vip(cluster, monkey
 
 @pytest.mark.exhaustive
 async def test_lab_leaves_the_vip_without_a_holder_until_the_lease_of_a_cut_off_member_expires(cluster, monkeypatch):
-    monkeypatch.setattr("talos_stacks.health.vip.hand_off", AsyncMock())
+    monkeypatch.setattr("talos_stacks.lifecycle.health.vip.hand_off", AsyncMock())
     holder = cluster.vip_holder()
     session = cluster.lab.named(holder).session
     moving = asyncio.create_task(PATHS["move"](cluster, holder))

@@ -6,8 +6,8 @@ from unittest.mock import Mock
 import pytest
 from talos_stacks.components.rollout.direct_route import require_direct_routes
 
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
 from talos_stacks.lifecycle.node import local_routes
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 

@@ -2,7 +2,7 @@
 
 from unittest.mock import AsyncMock
 
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout import health
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 

@@ -14,11 +14,11 @@ from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.health import polling
+from talos_stacks.lifecycle.health import polling
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.rollout import scheduler
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.topology import load
 from tests.components.platforms.sites import KINDS
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, WORKERS, lab_topology, settle
@@ -286,7 +286,7 @@ async def test_vm_that_never_booted_does_not_hide_that_etcd_is_absent(probe, mon
     async def no_response(client_pool, node, wait_options, **__):
         return NotReady(polling.label(node), "its etcd state", "no connection", "")
 
-    monkeypatch.setattr("talos_stacks.health.etcd._detect_etcd", no_response)
+    monkeypatch.setattr("talos_stacks.lifecycle.health.etcd._detect_etcd", no_response)
     monkeypatch.setattr(polling.WaitOptions, "client_pool", lambda *_: nullcontext())
     state = DeployedState(memberships={"small-worker"}, is_bootstrapped=is_bootstrapped)
     assert await new_rollout(None, load(small_cluster("openstack")), state).etcd_exists() is exists

@@ -14,12 +14,12 @@ from talos_stacks.components.rollout.registry import NodeRegistry
 
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Code, NotReady, TalosError
-from talos_stacks.deployed.state import AppliedConfig, DeployedState
-from talos_stacks.health import installation
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health import installation
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection import recorded_machines
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.advice.following import own_command
 from tests.cli.discover.support import HEAD, write_project
 from tests.components.rollout.support import lab_topology

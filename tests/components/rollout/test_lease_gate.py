@@ -13,8 +13,8 @@ from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.gates import Gates
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.lease import Heartbeat
-from talos_stacks.health.polling import Backoff, WaitOptions
+from talos_stacks.lifecycle.health.lease import Heartbeat
+from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.node import lease_gate
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.lease_reader import LeaseReader
@@ -112,7 +112,7 @@ async def trio(tmp_path_factory):
 @pytest.fixture
 def lab(trio, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.SETTLE", 0.3)
-    monkeypatch.setattr("talos_stacks.health.lease.DEFAULT_DURATION", 6)
+    monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 6)
     return trio
 
 
@@ -215,7 +215,7 @@ async def test_rotation_stops_at_a_kubelet_that_no_longer_renews_its_lease(lab, 
 @pytest.mark.parametrize("hours", [-1, 1])
 async def test_wrong_clock_does_not_fail_a_working_node(lab, monkeypatch, hours):
     now = datetime.now(UTC) + timedelta(hours=hours)
-    monkeypatch.setattr("talos_stacks.health.clocks.node_time", AsyncMock(return_value=now))
+    monkeypatch.setattr("talos_stacks.lifecycle.health.clocks.node_time", AsyncMock(return_value=now))
     update = Update(lab)
     await update.change("w1", SYSCTL)
     assert update.warnings == [] and await unverified(lab) == []

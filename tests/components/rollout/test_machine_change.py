@@ -11,7 +11,7 @@ from talos_stacks.components.nodes.base import ProvisionedNode
 from talos_stacks.clients.kubernetes import DrainError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from tests.components.rollout.memory_stack import HEALTH_CHECKS

@@ -16,9 +16,9 @@ from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.update.machines import finish_update
 
 from talos_stacks.clients.talos import NotReady, https
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.components.rollout.support import CREDENTIALS
 from tests.lifecycle.kubeadm_removal.migration import serve_tokens

@@ -8,7 +8,7 @@ from google.protobuf.json_format import MessageToDict
 
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_state import SIGNATURE_KEY, urn_name, urn_type
+from talos_stacks.state import SIGNATURE_KEY, urn_name, urn_type
 from tests.components.mocked import Request, registered, requests
 from tests.topology.stacks import valid
 

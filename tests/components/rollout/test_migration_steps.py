@@ -14,10 +14,10 @@ from talos_stacks.components.update.machines import finish_update
 
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.health.workload.spec import SKIP
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.migration.kubeadm.preflight import LISTS, token
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.memory_cluster.errors import HttpError
 from tests.topology.stacks import valid

@@ -9,7 +9,7 @@ from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.network_gate import NetworkGate
 
 from talos_stacks.clients.talos import Client, NotReady
-from talos_stacks.health.polling import Backoff, WaitOptions
+from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology
 from tests.docs.outputs import assert_documented

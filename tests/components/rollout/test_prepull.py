@@ -10,7 +10,7 @@ from talos_stacks.components.rollout import prepull
 from talos_stacks.components.rollout.prepull import InstallerPullError, pull_installers
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from tests.lifecycle.talos_upgrade.pulls import TIMEOUT, retry_pulls_silently, with_and_without_retries
 from tests.simulator.machine.lab import Lab, running
 from tests.simulator.machine.patches import SCHEMATIC

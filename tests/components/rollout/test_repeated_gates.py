@@ -11,10 +11,10 @@ from talos_stacks.components.update import unfinished_update
 from talos_stacks.components.update.unfinished_update import StoredUpdate
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.deployed.update_record import UpdateRecord
-from talos_stacks.health import etcd_alarms
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core import tokens
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health import etcd_alarms
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection
 from talos_stacks.lifecycle.inspection.fault import Fault
 from talos_stacks.lifecycle.node.annotations import (
@@ -31,15 +31,16 @@ from talos_stacks.lifecycle.rollout import effects
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.rollout.steps import StepKind
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import FINISHED, TARGETS, BegunUpdate, Targets
+from talos_stacks.lifecycle.updates.update_record import UpdateRecord
+from talos_stacks.state import StateIndex
+from talos_stacks.state.begun_update import FINISHED, TARGETS, BegunUpdate, Targets
 from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT
 from tests.lifecycle.node.outages import run
 from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
 from tests.memory_cluster.errors import HttpError
 from tests.memory_cluster.storage import Ceph
-from tests.pulumi_state.replacement import entry
+from tests.state.replacement import entry
 
 CRASHED = ("Waiting", None, "exit code 1")
 

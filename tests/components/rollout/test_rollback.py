@@ -9,11 +9,11 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.talos import Code
-from talos_stacks.deployed.catch_up import catch_up
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.lifecycle.rollout import repeated_gates
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
-from talos_stacks.releases.versions import Contract
+from talos_stacks.lifecycle.updates.catch_up import catch_up
+from talos_stacks.machinery.releases.versions import Contract
 from tests.components.rollout.memory_updates import Commit, Stack
 from tests.memory_cluster.errors import LostConnectionError, NotSentError, RpcError
 from tests.memory_cluster.machine import VERSION

@@ -15,13 +15,13 @@ from talos_stacks.components.rollout.upgrade_config import (
     with_version_choices,
 )
 
-from talos_stacks.deployed.state import InstalledTalos
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machineconfig.manual_edits import edited_paths
 from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
-from talos_stacks.releases.versions import Contract, Version
+from talos_stacks.machinery.releases.versions import Contract, Version
+from talos_stacks.state.deployed import InstalledTalos
 from tests.documents import document
 from tests.simulator.machine.lab import Mode, running
 from tests.simulator.machine.support import installed

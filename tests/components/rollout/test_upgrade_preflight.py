@@ -12,14 +12,14 @@ from talos_stacks.components.rollout.prepull import InstallerPullError
 from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health import etcd
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.quorum import Decision
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.quorum import Decision
 from talos_stacks.lifecycle.node import open_records
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.talos_upgrade import disruption_budgets
-from talos_stacks.program_report.model import OpenRecord
+from talos_stacks.state.report.model import OpenRecord
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 
 

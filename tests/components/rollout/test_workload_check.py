@@ -7,7 +7,7 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.workload.spec import SKIP
+from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind

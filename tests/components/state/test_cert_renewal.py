@@ -14,10 +14,10 @@ from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
-from talos_stacks.pulumi_state import SIGNATURE_KEY
+from talos_stacks.state import SIGNATURE_KEY
 from tests.components.mocked import run_program
 from tests.e2e.support.small import small_cluster
-from tests.pulumi_state.replacement import UNFINISHED
+from tests.state.replacement import UNFINISHED
 
 NOW = datetime.now(UTC)
 LONG_AGO = NOW - timedelta(days=300)

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from talos_stacks.components.state.disk_gaps import remove_disk_gaps
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 
 
 def migrate(disks):

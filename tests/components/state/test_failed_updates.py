@@ -5,11 +5,11 @@ import pytest
 from talos_stacks.components.state.failed_updates import require_refresh_after_failure
 from talos_stacks.components.state.previous import PreviousState
 
-from talos_stacks.pulumi_state.host_outage import MANUAL, HostOutage
+from talos_stacks.state.host_outage import MANUAL, HostOutage
 from tests.components.mocked import requests
 from tests.components.platforms.sites import SECRETS
 from tests.examples import lab_cluster
-from tests.pulumi_state.replacement import vm
+from tests.state.replacement import vm
 from tests.topology.samples import staging
 
 URN = vm(1)["urn"]

@@ -9,9 +9,10 @@ from pulumi.runtime import rpc
 from talos_stacks.components.inputs import project_folder
 from talos_stacks.components.state.previous import PreviousState
 
-from talos_stacks.pulumi_state import DeployedCluster, StateIndex, tokens, urn_type
-from talos_stacks.pulumi_state.release import WRITTEN_BY
-from talos_stacks.releases.versions import read_contract
+from talos_stacks.core import tokens
+from talos_stacks.machinery.releases.versions import read_contract
+from talos_stacks.state import DeployedCluster, StateIndex, urn_type
+from talos_stacks.state.release import WRITTEN_BY
 from tests.checkout import VERSION
 from tests.components.mocked import RecordingMonitor, requests, run_program, standard_program
 from tests.examples import lab_cluster

@@ -9,13 +9,14 @@ from talos_stacks.components.foundation.protection import with_protection
 from talos_stacks.components.state.previous import PreviousState
 from talos_stacks.components.state.saved_plan import is_allowed_by_plan, planned_release, reject_used_plan
 
-from talos_stacks.pulumi_cli.invocation import Invocation
-from talos_stacks.pulumi_cli.saved_plans.plan_origin import PlanOrigin
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.release import WRITTEN_BY
+from talos_stacks.core import tokens
+from talos_stacks.engine.invocation import Invocation
+from talos_stacks.engine.saved_plans.plan_origin import PlanOrigin
+from talos_stacks.state import StateIndex
+from talos_stacks.state.release import WRITTEN_BY
 from tests.components.mocked import requests
 from tests.examples import lab_cluster
-from tests.pulumi_state.replacement import UNFINISHED, entry
+from tests.state.replacement import UNFINISHED, entry
 
 
 def test_program_rejects_a_plan_from_before_the_last_update(tmp_path, monkeypatch):
@@ -34,7 +35,7 @@ def test_program_rejects_a_plan_from_before_the_last_update(tmp_path, monkeypatc
 def plan(tmp_path, monkeypatch):
     """The plan of a Pulumi that was started in another folder."""
     command = Invocation(["up", "--plan", "overridden.json", "--plan", "plan.json"], tmp_path)
-    for module in ("pulumi_cli.invocation", "components.state.saved_plan"):
+    for module in ("engine.invocation", "components.state.saved_plan"):
         monkeypatch.setattr(f"talos_stacks.{module}.invocations", lambda _: [command])
     return tmp_path / "plan.json"
 

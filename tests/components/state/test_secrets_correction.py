@@ -13,10 +13,11 @@ from talos_stacks.components.state import secrets_correction
 from talos_stacks.components.state.secrets_correction import correct_secrets
 
 from talos_stacks import Cluster, ClusterArgs
+from talos_stacks.core import tokens
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import encode_pem, from_properties, to_properties, write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex, tokens
+from talos_stacks.state import SIGNATURE_KEY, StateIndex
 from talos_stacks.topology import load
 from tests.components.mocked import run_program
 from tests.topology.stacks import valid

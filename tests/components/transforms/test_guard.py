@@ -9,7 +9,8 @@ import pytest
 from talos_stacks.components.transforms import guard, options
 from talos_stacks.components.transforms.samples import CLUSTER_OPTIONS, FOUNDATION_OPTIONS, Sample
 
-from talos_stacks.pulumi_state import machines_by_node, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import machines_by_node
 from tests.checkout import ROOT
 from tests.components.mocked import RecordingMonitor
 from tests.components.platforms.deployment import Deployment

@@ -11,7 +11,7 @@ from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.proto.resource_pb2 import TransformRequest
 from talos_stacks.components.transforms.guard import GuardedComponent
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from tests.components.mocked import run_program
 from tests.components.transforms.support import (
     STACKS,

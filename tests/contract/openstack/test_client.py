@@ -18,8 +18,8 @@ from talos_stacks.clients.openstack import (
     server_fault,
 )
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.polling import Backoff, WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import OpenStackServer
 from talos_stacks.lifecycle.node.spec import NodeRef

@@ -9,7 +9,7 @@ import sys
 from importlib import import_module
 from pathlib import Path
 
-from talos_stacks.pulumi_state import SIGNATURE_KEY, urn_name, urn_type
+from talos_stacks.state import SIGNATURE_KEY, urn_name, urn_type
 from tests.contract.providers import recordings
 
 METHODS = ("Configure", "Check", "Diff", "Create", "Read", "Update", "Delete", "Invoke")

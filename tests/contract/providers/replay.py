@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, Protocol
 from google.protobuf.json_format import MessageToDict, ParseDict
 from pulumi.runtime.proto import provider_pb2 as proto
 
-from talos_stacks.pulumi_state import SIGNATURE_KEY, urn_name, urn_type
+from talos_stacks.state import SIGNATURE_KEY, urn_name, urn_type
 from tests.components.platforms.plugin import LocalPlugin, StepError
 from tests.components.platforms.sites import Site
 from tests.contract.providers import recordings

@@ -6,7 +6,7 @@ from importlib import import_module
 import pytest
 from google.protobuf.json_format import MessageToDict
 
-from talos_stacks.pulumi_state import urn_type
+from talos_stacks.state import urn_type
 from tests.components.mocked import requests
 from tests.components.platforms.sites import KINDS, Site
 from tests.contract.providers import recordings

@@ -8,10 +8,10 @@ import pytest
 
 from talos_stacks.clients.scaleway import Client, ScalewayError, instances
 from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, PortForward, default_routes
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.recovery.scaleway_orphans import delete_orphan
 from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
-from talos_stacks.pulumi_cli.recovery.orphans import OrphanError
-from talos_stacks.pulumi_cli.recovery.scaleway_orphans import delete_orphan
 from tests.advice.reading import named_in
 from tests.contract.scaleway.recordings import (
     ADDRESSES,
@@ -26,7 +26,7 @@ from tests.contract.scaleway.recordings import (
     cassette,
     find,
 )
-from tests.pulumi_cli.recovery.interrupted import TAGS, InterruptedStack
+from tests.engine.recovery.interrupted import TAGS, InterruptedStack
 from tests.simulator.scaleway_api import answer_with
 
 Play = Callable[[Iterable[Exchange]], Replay]

@@ -9,13 +9,13 @@ import subprocess
 import sys
 from contextlib import contextmanager
 
-from talos_stacks.pulumi_cli.shims import write_language_host, write_script
-from talos_stacks.pulumi_cli.tools.plugins import PLUGINS
+from talos_stacks.engine.shims import write_language_host, write_script
+from talos_stacks.engine.tools.plugins import PLUGINS
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab.exec import wrap_command
 from tests.e2e.support.installation import copy_repository
 from tests.e2e.support.rehearsal import LONGEST_RUN
-from tests.pulumi_cli.environments import without_the_checkout
+from tests.engine.environments import without_the_checkout
 
 _FOR_FAKE_PLUGINS = ("LAB_HOME", "LAB_STACK", "LAB_SPEED", control.SOCKET_VARIABLE)
 

@@ -9,7 +9,7 @@ import venv
 from pathlib import Path
 
 from tests.checkout import ROOT
-from tests.pulumi_cli.environments import without_the_checkout
+from tests.engine.environments import without_the_checkout
 
 OFFLINE = {"PIP_NO_INDEX": "yes", "PIP_NO_DEPS": "yes"}
 

@@ -183,7 +183,7 @@ def orphaned_processes(rehearsal: Rehearsal) -> list[str]:
 def recover(rehearsal: Rehearsal, *options: str) -> str:
     """Run the command behind ``make recover`` as on a workstation, and return its output."""
     output = rehearsal.command(
-        "env", "CI=", sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", rehearsal.stack, *options
+        "env", "CI=", sys.executable, "-m", "talos_stacks.engine", "recover", "--stack", rehearsal.stack, *options
     )
     eventually(lambda: not orphaned_processes(rehearsal), what="the exit of the killed update's processes")
     return output

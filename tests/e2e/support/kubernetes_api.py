@@ -11,7 +11,7 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, nodes
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.utilities.ports import TALOS_API_PORT
+from talos_stacks.core.ports import TALOS_API_PORT
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"

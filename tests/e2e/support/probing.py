@@ -10,8 +10,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.talos.kubernetes import Identity, KubernetesProbeError, readyz
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.pki import CURVE
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 from tests.e2e.support.kubernetes_api import server_url
 from tests.e2e.support.runner import is_stopped, signal_ready
 

@@ -9,8 +9,8 @@ from typing import Any
 import httpx
 import pytest
 
-from talos_stacks.health import polling
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health import polling
 from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.images.upload import list_bucket, remove, upload
 from talos_stacks.simulator.image_factory.images import FORMATS, build_image

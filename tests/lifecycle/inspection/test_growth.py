@@ -5,13 +5,14 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.clients.talos.hardware import Content, VolumeStatus
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.growth import find_room
 from talos_stacks.lifecycle.rollout.compare import compare_cluster
-from talos_stacks.lifecycle.rollout.difference import NodeState
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.machineconfig.disk_settings import VolumeSettings
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import BEGUN, FINISHED, BegunUpdate, begun_output, finished_output
+from talos_stacks.state import StateIndex
+from talos_stacks.state.begun_update import BEGUN, FINISHED, BegunUpdate, begun_output, finished_output
+from talos_stacks.state.difference import NodeState
 from tests.components.rollout.support import lab_topology
 
 GIB = 2**30

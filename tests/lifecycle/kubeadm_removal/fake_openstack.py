@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import httpx
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from talos_stacks.simulator.cloud.openstack.api import Api, build_services
 from talos_stacks.simulator.cloud.openstack.compute import ServerMachine
 from talos_stacks.simulator.fake_providers.cloud import Inventory

@@ -5,12 +5,12 @@ import re
 
 import pytest
 
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.progress import EventKind, ProgressEvent
+from talos_stacks.engine.plugin.resources.base import Call
+from talos_stacks.engine.plugin.resources.departure import DepartureResource
 from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
-from talos_stacks.lifecycle_provider.resources.base import Call
-from talos_stacks.lifecycle_provider.resources.departure import DepartureResource
-from talos_stacks.progress import EventKind, ProgressEvent
 from tests.lifecycle.kubeadm_removal.fake_openstack import CREDENTIAL, POOL, SUBNET, URL
 from tests.topology.stacks import valid
 

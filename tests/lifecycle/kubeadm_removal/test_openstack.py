@@ -8,8 +8,8 @@ import pytest
 
 from talos_stacks.clients.openstack import Cloud, CloudError, Session
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.polling import Backoff, WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import OpenStackServer
 from talos_stacks.lifecycle.kubeadm_removal.power import Power

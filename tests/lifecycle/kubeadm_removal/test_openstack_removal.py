@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.progress import EventKind
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.progress import EventKind
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, SUBNET, cloud, server_resources
 from tests.lifecycle.kubeadm_removal.migration import Migration
 from tests.lifecycle.kubeadm_removal.support import OldMachine

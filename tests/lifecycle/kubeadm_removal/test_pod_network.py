@@ -2,8 +2,8 @@
 
 import pytest
 
-from talos_stacks.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from tests.lifecycle.kubeadm_removal.migration import Migration

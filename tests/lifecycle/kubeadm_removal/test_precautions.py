@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, KubeadmRemoval
 from tests.lifecycle.kubeadm_removal.migration import Migration, serve_tokens
 from tests.lifecycle.kubeadm_removal.support import kube_vip_pod

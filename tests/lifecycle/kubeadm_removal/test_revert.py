@@ -9,10 +9,10 @@ import pytest
 from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import https
+from talos_stacks.core.progress import EventKind
 from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL, has_unfinished_removal
 from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.progress import EventKind
 from talos_stacks.topology import load
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, cloud, empty_pool, pool_addresses, server_resources
 from tests.lifecycle.kubeadm_removal.migration import Migration
@@ -137,7 +137,7 @@ async def test_machine_that_has_left_etcd_stays_out_of_the_pool(empty_memory):
 
 async def test_unknown_membership_is_not_taken_for_a_removal(migration, monkeypatch):
     await migration.abandon("old1")
-    monkeypatch.setattr("talos_stacks.health.etcd.views", AsyncMock(return_value=[]))
+    monkeypatch.setattr("talos_stacks.lifecycle.health.etcd.views", AsyncMock(return_value=[]))
     assert "the etcd member list" in await revert(migration, "old1")
 
 

@@ -15,11 +15,12 @@ from talos_stacks.clients.kubernetes import DrainError, Node
 from talos_stacks.clients.talos import Client, Credentials
 from talos_stacks.clients.talos.errors import NotReady
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
-from talos_stacks.health import etcd
-from talos_stacks.health.cluster import wait_for_member, wait_for_other_control_planes, wait_to_join
-from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin import refresh
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.cluster import wait_for_member, wait_for_other_control_planes, wait_to_join
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.kubeadm_removal.run import is_back, remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
@@ -29,7 +30,6 @@ from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
-from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.machinery import client_certificate
 from tests.docs.outputs import assert_documented
 from tests.lifecycle.kubeadm_removal.fake_openstack import cloud

@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.kubeadm_removal import verify
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef

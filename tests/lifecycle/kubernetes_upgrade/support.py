@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, KUBELET, im
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES
+from talos_stacks.machinery.releases.compatibility import DEFAULT_KUBERNETES
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.simulator.machine.lab import Lab
 

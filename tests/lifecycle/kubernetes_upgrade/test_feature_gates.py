@@ -3,8 +3,8 @@
 import pytest
 
 from talos_stacks.clients.talos.kubernetes_images import arguments
-from talos_stacks.releases.kubernetes_removals import removed_in
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.kubernetes_removals import removed_in
+from talos_stacks.machinery.releases.versions import Contract
 
 
 @pytest.mark.parametrize(

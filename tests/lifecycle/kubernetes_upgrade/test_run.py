@@ -13,17 +13,17 @@ import pytest
 
 from talos_stacks.clients import kubernetes, talos
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.try_mode import mark_as_tried
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin import refresh
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import request_pause
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
-from talos_stacks.lifecycle_provider import refresh
-from talos_stacks.releases.compatibility import DEFAULT_KUBERNETES
+from talos_stacks.machinery.releases.compatibility import DEFAULT_KUBERNETES
 from tests.documents import document
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, PLANES, KubernetesUpgrade, api
 from tests.lifecycle.stuck import stuck_on

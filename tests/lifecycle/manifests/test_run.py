@@ -15,11 +15,15 @@ from talos_stacks.clients.kubernetes import Client, inventory
 from talos_stacks.clients.kubernetes.objects import Objects
 from talos_stacks.clients.talos import Credentials, CredentialsError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
-from talos_stacks.health.polling import Backoff
-from talos_stacks.health.probes import ONE_TRY
-from talos_stacks.health.workload.spec import SKIP
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin import refresh
+from talos_stacks.engine.plugin.resources.base import Call
+from talos_stacks.engine.plugin.resources.bootstrap_manifests import BootstrapManifestsResource
+from talos_stacks.engine.plugin.resources.manifests import ManifestsResource
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
+from talos_stacks.lifecycle.health.polling import Backoff
+from talos_stacks.lifecycle.health.probes import ONE_TRY
+from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.bootstrap import create_bootstrap_objects
 from talos_stacks.lifecycle.manifests.last_check import record_new_cluster, wait_for_entries
@@ -30,10 +34,6 @@ from talos_stacks.lifecycle.manifests.survey import UNCHECKED, describe_takeover
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
-from talos_stacks.lifecycle_provider import refresh
-from talos_stacks.lifecycle_provider.resources.base import Call
-from talos_stacks.lifecycle_provider.resources.bootstrap_manifests import BootstrapManifestsResource
-from talos_stacks.lifecycle_provider.resources.manifests import ManifestsResource
 from tests.clients.kubernetes.store import Json, Store
 from tests.components.rollout.support import lab_topology
 from tests.docs.outputs import assert_documented
@@ -130,7 +130,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.FAST_BACKOFF", one_poll)
     monkeypatch.setattr(ClientPool, "client", client)
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.ready_api", api)
-    monkeypatch.setattr("talos_stacks.lifecycle_provider.refresh.ready_api", api)
+    monkeypatch.setattr("talos_stacks.engine.plugin.refresh.ready_api", api)
     monkeypatch.setattr("talos_stacks.lifecycle.manifests.survey.ready_api", api)
     return fake
 

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, KubernetesError
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, UNVERIFIED, Marker, Phase

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.annotations import WORKLOADS

@@ -5,9 +5,9 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.spec import NodeTask
-from talos_stacks.utilities.ports import TALOS_API_PORT
 from tests.memory_cluster.errors import NotSentError, RpcError
 
 REMOVE = "EtcdRemoveMemberByID"

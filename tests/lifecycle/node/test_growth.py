@@ -5,11 +5,11 @@ import pytest
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
-from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.inspection.effects import inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.node import growth

@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 import pytest_asyncio
 
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks, WorkloadCheck
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.workload.spec import SKIP, Check, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.node_gates import NodeGates

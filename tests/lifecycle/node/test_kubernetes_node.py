@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown
 from tests.clients.kubernetes.server import node
 from tests.lifecycle.node.outages import outage_of
 from tests.memory_cluster.errors import HttpError, LostConnectionError

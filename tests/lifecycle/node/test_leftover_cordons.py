@@ -7,7 +7,8 @@ import time
 import pytest
 
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.progress import EventKind
 from talos_stacks.lifecycle.node.annotations import (
     ANNOTATION,
     CORDON,
@@ -17,7 +18,6 @@ from talos_stacks.lifecycle.node.annotations import (
     recorded_disks_in,
 )
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, forgetting_command, remove_leftover_cordons
-from talos_stacks.progress import EventKind
 from tests.lifecycle.node.outages import mark_upgrade
 from tests.memory_cluster.errors import HttpError
 

@@ -14,12 +14,11 @@ from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.display import _etcd_summary
 from talos_stacks.cli.commands.status.evaluate import Status, rollout_blockers
-from talos_stacks.deployed.state import DeployedState
-from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.members import EtcdCluster, NodeView
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.health.workload.spec import SKIP
+from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView
+from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import (
     ANNOTATION,
     CORDON,
@@ -31,9 +30,10 @@ from talos_stacks.lifecycle.node.annotations import (
     command_annotation,
 )
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node, read_deployed_records, read_open_records
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.model import OpenRecord
-from talos_stacks.pulumi_state.begun_update import BegunUpdate, ChangedNodes, Targets
+from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes, Targets
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report.model import OpenRecord
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate

@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.health import etcd
-from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.workload.spec import SKIP, Check, HealthChecks
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import COMMAND

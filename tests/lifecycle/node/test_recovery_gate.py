@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
-from talos_stacks.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.decision import Change
 from tests.lifecycle.node.outages import raise_alarm

@@ -3,8 +3,8 @@
 import pytest
 
 from talos_stacks.clients.talos import Code
-from talos_stacks.health.etcd_alarms import CORRUPT, WHOLE_CLUSTER
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, WHOLE_CLUSTER
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart

@@ -8,8 +8,7 @@ import pytest
 from talos_stacks.components.rollout.image_drift import check_image_drift
 
 from talos_stacks.clients.talos import ApplyMode, Code, NotReady, TalosError
-from talos_stacks.deployed.state import AppliedConfig
-from talos_stacks.health.workload.spec import HealthChecks, WorkloadCheck
+from talos_stacks.lifecycle.health.workload.spec import HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial, TrialError
@@ -18,7 +17,8 @@ from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.outage import Disruption
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.rollout.soak import Soak
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.state.deployed import AppliedConfig
 from tests.lifecycle.node.outages import outage_of, refusal, run
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError, LostConnectionError, NotSentError, RpcError

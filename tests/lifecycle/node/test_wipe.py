@@ -4,10 +4,10 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.models import WipeMode
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.core.progress import EventKind
 from talos_stacks.lifecycle.node.annotations import COMMAND, UNVERIFIED
 from talos_stacks.lifecycle.node.wipe import Wipe, plan_wipe, wipe
-from talos_stacks.progress import EventKind
 from tests.lifecycle.node.data_disks import contents, swap_names, with_second_disk
 from tests.memory_cluster.errors import HttpError, LostConnectionError, RpcError
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 

@@ -4,7 +4,7 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.steps import Erasure
 from tests.lifecycle.node_removal.in_memory import assert_rejected, membership, remove

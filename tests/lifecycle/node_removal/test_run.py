@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin import refresh
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node_removal.run import remove_old_name
-from talos_stacks.lifecycle_provider import refresh
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.services.etcd import Etcd
 from tests.lifecycle.node_removal.support import Removal

@@ -4,7 +4,7 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.errors import EndpointError, ProxiedError
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node_removal.run import dead_after
 from tests.lifecycle.node_removal.in_memory import assert_rejected, remove
 from tests.memory_cluster.errors import HttpError, RpcError

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout import scheduler as scheduler_module
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import RolloutOrder, by_zone

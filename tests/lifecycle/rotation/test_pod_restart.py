@@ -6,8 +6,8 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.workload.spec import SKIP, WorkloadCheck
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.workload.spec import SKIP, WorkloadCheck
 from talos_stacks.lifecycle.rotation.ca import rotate
 from talos_stacks.lifecycle.rotation.generate import CaHistory
 from talos_stacks.lifecycle.rotation.pod_restart import PodRestart

@@ -12,7 +12,7 @@ import yaml
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import documents_in
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.ca import rotate
 from talos_stacks.lifecycle.rotation.generate import CaHistory, generate_secrets

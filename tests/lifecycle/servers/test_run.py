@@ -17,8 +17,8 @@ from talos_stacks.cli.commands.doctor.bmcs import diagnose_bmcs
 from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.clients.redfish import Redfish, RedfishError
 from talos_stacks.clients.talos import Code, TalosError
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.servers.run import ServerControl, connect
 from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep

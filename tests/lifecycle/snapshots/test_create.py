@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from grpclib import GRPCError, Status
 
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.health.etcd import DATA
+from talos_stacks.lifecycle.health.etcd import DATA
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile

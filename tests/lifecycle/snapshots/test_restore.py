@@ -6,9 +6,9 @@ import pytest
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.models import ClusterMember
-from talos_stacks.health import etcd, quorum_loss
-from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.health import etcd, quorum_loss
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from tests.clients.talos import machines

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from talos_stacks.clients.kubernetes import Client
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile

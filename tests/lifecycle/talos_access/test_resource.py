@@ -8,10 +8,10 @@ import pytest
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import Backoff
-from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle_provider.resources.base import Call, Values
-from talos_stacks.lifecycle_provider.resources.talos_access import TalosAccessResource
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin.resources.base import Call, Values
+from talos_stacks.engine.plugin.resources.talos_access import TalosAccessResource
+from talos_stacks.lifecycle.health.polling import Backoff
 from tests.clients.kubernetes.store import Store
 
 NAMESPACE = "/api/v1/namespaces/talos-access"

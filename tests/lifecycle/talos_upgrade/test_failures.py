@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from tests.lifecycle.node.outages import NEW_VERSION, leftovers, run
 from tests.lifecycle.talos_upgrade.kills import killed
 from tests.memory_cluster.machine import VERSION

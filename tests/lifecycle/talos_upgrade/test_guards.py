@@ -7,11 +7,11 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.models import Stage
+from talos_stacks.core.progress import EventKind
 from talos_stacks.lifecycle.node.annotations import CORDON, Phase
 from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
-from talos_stacks.progress import EventKind
 from tests.lifecycle.node.outages import IMAGE, NEW_VERSION, TARGET, mark_upgrade, refusal, run, steps
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import LostConnectionError, NotSentError, RpcError

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.health.polling import WaitOptions, poll_until, wait
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, wait
 from talos_stacks.lifecycle.node import reboot
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.simulator.machine import SimulatedMachine

@@ -9,15 +9,15 @@ import pytest
 
 from talos_stacks.clients import kubernetes
 from talos_stacks.clients.talos import Client
-from talos_stacks.health.unmet import Unknown
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin import refresh
+from talos_stacks.engine.plugin.resources.base import Call
+from talos_stacks.engine.plugin.resources.release import ReleaseResource
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation, changed
-from talos_stacks.lifecycle_provider import refresh
-from talos_stacks.lifecycle_provider.resources.base import Call
-from talos_stacks.lifecycle_provider.resources.release import ReleaseResource
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.lifecycle.stuck import stuck_on
 from tests.lifecycle.talos_upgrade.samples import inputs

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade, configure
 from tests.simulator.machine.lab import Lab, etcd, running, until
 from tests.simulator.machine.patches import install_field

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.releases.compatibility import SUPPORT, upgrade_path_error
+from talos_stacks.machinery.releases.compatibility import SUPPORT, upgrade_path_error
 
 SKIP = "cannot skip a minor version: the node runs {}. Upgrade to the latest {} release first"
 

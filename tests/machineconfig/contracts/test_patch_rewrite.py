@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch, suggest_template
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.versions import Contract
 
 DOCUMENTS = RewriteOptions(Contract(1, 14))
 HOSTNAME = RewriteOptions(Contract(1, 12))

@@ -5,10 +5,10 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
+from talos_stacks.machinery.releases.versions import Version, read_version
 from talos_stacks.migration.kubeadm.convert import Conversion, convert
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.releases.compatibility import MIGRATION_TALOS
-from talos_stacks.releases.versions import Version, read_version
 
 BASE: dict[str, Any] = {
     "apiVersion": "kubeadm.k8s.io/v1beta4",

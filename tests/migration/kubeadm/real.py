@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
-from talos_stacks.pulumi_cli.tools.build import BuildPlan, build
-from talos_stacks.releases.versions import Contract
+from talos_stacks.engine.tools import ToolError, cache_folder
+from talos_stacks.engine.tools.build import BuildPlan, build
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools import kubernetes
 
 _LAB = Path(kubernetes.__file__).parent

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from talos_stacks.findings import FindingsError
+from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.convert import Conversion, convert
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.releases.compatibility import MIGRATION_TALOS
 from talos_stacks.topology import load as load_topology
 from tests.e2e.support.rehearsal import example_topology
 from tests.migration.kubeadm.clusters import configuration

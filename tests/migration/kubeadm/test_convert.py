@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS, SUPPORT
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
 from talos_stacks.migration.kubeadm.convert import convert
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.releases.compatibility import MIGRATION_TALOS, SUPPORT
-from talos_stacks.releases.versions import Version
 from tests.migration.kubeadm.clusters import arguments, configuration, converted
 from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch
 

@@ -11,9 +11,9 @@ import pytest
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, Report, Severity, preflight
-from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Topology, load
 from tests.migration.kubeadm.clusters import converted
 from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch

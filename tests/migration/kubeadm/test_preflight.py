@@ -11,6 +11,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
+from talos_stacks.machinery.releases.compatibility import ETCD, MIGRATION_TALOS
+from talos_stacks.machinery.releases.versions import Version, read_version
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import (
@@ -22,8 +24,6 @@ from talos_stacks.migration.kubeadm.preflight import (
     preflight,
     remediation_files,
 )
-from talos_stacks.releases.compatibility import ETCD, MIGRATION_TALOS
-from talos_stacks.releases.versions import Version, read_version
 from talos_stacks.simulator.machine.pods import Pod
 from talos_stacks.topology import load as load_topology
 from tests.migration.kubeadm.clusters import arguments, configuration, converted

@@ -14,9 +14,9 @@ import yaml
 
 from talos_stacks.machinery.pem import convert_key
 from talos_stacks.machinery.pki import CLIENT_AUTH
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.kubeadm.pki import import_pki
 from talos_stacks.migration.secrets_source import pki_files
-from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.kubeadm import manifests
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.tools import ETCD

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight, repeated_findings
-from talos_stacks.releases.compatibility import MIGRATION_TALOS
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import example_topology
 from tests.migration.kubeadm.clusters import configuration

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from tests.cli.states import secret
 from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import DISK, MACHINES, OlderCluster, configurations, own_patches

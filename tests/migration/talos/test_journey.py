@@ -7,8 +7,8 @@ import pytest
 from talos_stacks.cli.commands.import_ import cluster as import_cluster
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.migration.talos import Machine
-from talos_stacks.releases.versions import parse_tag
 from tests.migration.talos.clusters import MACHINES, PLAIN
 from tests.migration.talos.journey import new_worker, upgrades_from
 from tests.migration.talos.offline_journey import OfflineJourney

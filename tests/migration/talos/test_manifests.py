@@ -11,11 +11,11 @@ from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.main import main
+from talos_stacks.engine.passphrase import PASSPHRASE
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.manifest_secrets import find_secret_spans
-from talos_stacks.pulumi_cli.passphrase import PASSPHRASE
-from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.simulator.lab.secret_formats import formatted_secrets
 from tests.documents import document
 from tests.migration.talos.clusters import ExampleCluster, OlderCluster, configurations
@@ -194,7 +194,7 @@ def test_import_writes_nothing_if_the_secrets_exceed_the_size_limit(project, cap
 
 
 def test_advice_for_a_large_manifest_that_the_source_encrypts_names_the_option(project, monkeypatch):
-    monkeypatch.setattr("talos_stacks.utilities.limits.CONFIG_BYTES", 1024)
+    monkeypatch.setattr("talos_stacks.core.limits.CONFIG_BYTES", 1024)
     text = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * 10_000}}}\n")
     imported = import_example(with_manifest(text), project.folder.parent / "other", {"cni.sops.yaml": text}).result
     with pytest.raises(CliError, match=r"pass --plaintext 'cni\.sops\.yaml'"):

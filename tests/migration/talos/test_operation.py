@@ -14,9 +14,9 @@ from talos_stacks.machineconfig import NodeFacts, PlanError
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, NEXT_TALOS
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.migration.talos import images_in
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, NEXT_TALOS
-from talos_stacks.releases.versions import ImageRef
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
 from tests.documents import document
 from tests.migration.talos.clusters import (

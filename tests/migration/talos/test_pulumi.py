@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from tests.advice.reading import named_in
 from tests.cli.states import SIGNATURE, secret
 from tests.compatibility.pins import assert_pinned_keys

@@ -17,8 +17,8 @@ from talos_stacks.machineconfig.contracts.meaning import meaning
 from talos_stacks.machineconfig.contracts.proof import find_differences
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.talos import SourcePatch
-from talos_stacks.releases.versions import Contract
 from tests.migration.talos.clusters import MANIFEST, NAME, PLAIN, STATIC, OlderCluster
 from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs
 from tests.migration.talos.imported import Imported, import_example

@@ -1,5 +1,5 @@
 equivalent:
-  talos_stacks/pulumi_cli/ports/port_access.py:
+  talos_stacks/engine/ports/port_access.py:
     'run_with_open_ports constant 0': The first value is read only as `code or 1`.
-  talos_stacks/pulumi_cli/ports/port_keeper.py:
+  talos_stacks/engine/ports/port_keeper.py:
     'main dropped closefd=False': The process exits when main returns, which closes its standard input anyway.

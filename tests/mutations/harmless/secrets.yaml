@@ -18,10 +18,10 @@ equivalent:
     'run_update always process.stdin': A piped process always has a standard input. The condition narrows its type.
   talos_stacks/machineconfig/redaction.py:
     '_redacted always below': Without a path to redact, the document is only copied.
-  talos_stacks/utilities/masking.py:
+  talos_stacks/core/masking.py:
     'spellings always self._spellings[0] != len(self.values)': The cache is only rebuilt more often.
 wording:
   talos_stacks/machineconfig/redaction.py:
     '__hash__ skipped raise TypeError("a redacted value is not hashable")': Python raises its own TypeError for a hash of None.
-  talos_stacks/pulumi_cli/provider_credentials/credentials.py:
+  talos_stacks/engine/provider_credentials/credentials.py:
     'description always self.certificates': The message also names a certificate that was not renewed. The same inputs are stored.

@@ -7,8 +7,8 @@ from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
-from talos_stacks.platform_clients import platform_client, proxmox_login
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.platforms.clients import platform_client, proxmox_login
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
 from tests.real.settings import Settings
 

@@ -4,7 +4,7 @@ import asyncio
 from http import HTTPStatus
 
 from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from tests.real.proxmox.host import Host
 from tests.real.settings import WORKER, Settings
 

@@ -27,12 +27,13 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     ApplyConfigurationResponse,
     BootstrapRequest,
 )
+from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.engine.tools import ensure_tool
 from talos_stacks.machinery import GenerateArgs, KeyPair, client_certificate, generate_configuration, generate_secrets
 from talos_stacks.machinery.contract import contract_of
-from talos_stacks.pulumi_cli.tools import ensure_tool
-from talos_stacks.releases.compatibility import SUPPORT
-from talos_stacks.releases.talos_features import uses_documents
-from talos_stacks.releases.versions import Contract
+from talos_stacks.machinery.releases.compatibility import SUPPORT
+from talos_stacks.machinery.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
 from talos_stacks.simulator.journal import Journal
@@ -41,7 +42,6 @@ from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
-from talos_stacks.utilities.ports import TALOS_API_PORT
 from tests.documents import document
 from tests.simulator.machine.patches import install_on, installer
 from tests.versions import CONTRACT, DEFAULT, INSTALLED_KUBERNETES

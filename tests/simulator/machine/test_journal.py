@@ -4,8 +4,8 @@ import base64
 import json
 from pathlib import Path
 
+from talos_stacks.core.private_keys import redact_keys
 from talos_stacks.simulator.journal import Journal, Reader
-from talos_stacks.utilities.private_keys import redact_keys
 
 KEY = "-----BEGIN ED25519 PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIJ0123456789abcdefghijklmnopqrstuvwxyzABCDEF\n-----END"
 

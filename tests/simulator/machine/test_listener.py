@@ -8,11 +8,11 @@ import pytest
 from grpclib.protocol import H2Protocol
 
 from talos_stacks.clients.talos import tls
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine.apid import listener
 from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.pki import CertKeyPair, new_ca, server_context
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 
 def certificate(address: str) -> CertKeyPair:

@@ -4,7 +4,7 @@ import pytest
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos import ApplyMode, Client, TalosError
-from talos_stacks.health.polling import WaitOptions, wait_for_api
+from talos_stacks.lifecycle.health.polling import WaitOptions, wait_for_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.simulator.machine.lab import Lab, insecure, until
 

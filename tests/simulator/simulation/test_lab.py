@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.statefiles import StateFiles
+from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.simulator import control
 from talos_stacks.simulator.faults import EVERY
 from talos_stacks.simulator.lab import lifecycle
@@ -332,7 +332,7 @@ def test_killed_update_prints_the_recovery_command(lab: Lab) -> None:
     program.write_text(healthy)
     again = lab("run", "trial", "--", "pulumi", "up", "--yes", "--skip-preview")
     assert "currently locked" in again.stderr and again.stderr.endswith(recovery)
-    recover = (sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", "trial")
+    recover = (sys.executable, "-m", "talos_stacks.engine", "recover", "--stack", "trial")
     assert lab("run", "trial", "--", "env", "CI=", *recover).returncode == 0
     assert lab("up", "trial").returncode == 0
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from talos_stacks.internal_variables import RELAYS_MESSAGES
+from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 from talos_stacks.simulator import commands
 from talos_stacks.simulator.lab import lifecycle, plugins, project
 from talos_stacks.simulator.lab.server import Simulator

@@ -6,9 +6,9 @@ from contextlib import contextmanager
 
 import pytest
 
-from talos_stacks.pulumi_cli import processes
-from talos_stacks.pulumi_cli.statefiles import lock_folder
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.engine import processes
+from talos_stacks.engine.statefiles import lock_folder
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.lab.targets import NOT_NAMED, OTHER_STACK, TargetInvariants
 from talos_stacks.simulator.run import Run

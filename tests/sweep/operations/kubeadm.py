@@ -4,7 +4,7 @@ from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.migration_successors import SuccessorGate
 from talos_stacks.components.rollout.registry import NodeRegistry
 
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.lifecycle.kubeadm_removal.migration import Migration
 from tests.sweep.cluster import add_application, has_left, in_service

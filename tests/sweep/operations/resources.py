@@ -11,6 +11,9 @@ from google.protobuf.json_format import ParseDict
 from talos_stacks.clients.kubernetes import inventory
 from talos_stacks.clients.talos.gen.resources_pb2 import ManifestSpec
 from talos_stacks.clients.talos.kubernetes_images import images, tag
+from talos_stacks.core import tokens
+from talos_stacks.engine.plugin.resources import RESOURCES
+from talos_stacks.engine.plugin.resources.membership import MembershipResource
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.node.spec import Outage
@@ -18,11 +21,8 @@ from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.talos_access import objects
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
 from talos_stacks.lifecycle.talos_upgrade import rollback
-from talos_stacks.lifecycle_provider.resources import RESOURCES
-from talos_stacks.lifecycle_provider.resources.membership import MembershipResource
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.pulumi_state import tokens
 from tests.clients.kubernetes.server import node
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.cluster import TIMEOUT

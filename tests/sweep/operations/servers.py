@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 from talos_stacks.clients.redfish import RedfishError, RedfishSystem
 from talos_stacks.clients.talos.gen.resources_pb2 import SystemInformationSpec
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.servers import run
 from talos_stacks.lifecycle.servers.spec import POWER_CYCLE, BootIso
 from talos_stacks.topology import load

@@ -17,12 +17,12 @@ from talos_stacks.components.rollout.dead_member import remove_dead_member
 from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.clients.talos.gen.resources_pb2 import AddressStatusSpec, LinkStatusSpec
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, with_image
-from talos_stacks.deployed.update_record import UpdateRecord
-from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.pulumi_state.begun_update import BegunUpdate
+from talos_stacks.state.begun_update import BegunUpdate
 from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import NEEDS_REBOOT, MemoryStack, config_of
 from tests.lifecycle.node.outages import NEW_VERSION, mark_upgrade

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.engine import language_host
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.pulumi_cli import language_host
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
 from tools.bench import cpu_time, report, topologies
@@ -48,8 +48,8 @@ def test_quick_benchmark_writes_tables(tmp_path: Path) -> None:
     [
         ("/tools/pulumi --cwd /project preview", "engine"),
         (f"python -P {language_host.__file__} 127.0.0.1:4000", "program"),
-        ("python -u /talos_stacks/pulumi_cli/pulumi-language-python-exec.py", "program"),
-        ("python -P -m talos_stacks.lifecycle_provider 127.0.0.1:4000", "lifecycle provider"),
+        ("python -u /talos_stacks/engine/pulumi-language-python-exec.py", "program"),
+        ("python -P -m talos_stacks.engine.plugin 127.0.0.1:4000", "lifecycle provider"),
         ("python -P -m talos_stacks.simulator.fake_providers talos", "plugin"),
         ("python -P -m talos_stacks.simulator.lab.simulation bench", "simulator"),
         ("/tools/etcd --name cp-1", "etcd"),

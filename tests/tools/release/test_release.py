@@ -15,9 +15,9 @@ from zipfile import ZipFile
 import pytest
 
 from talos_stacks.cli.deployed.plugins import PACKAGES
-from talos_stacks.pulumi_cli.tools import PULUMI, ToolError
+from talos_stacks.engine.tools import PULUMI, ToolError
 from tests.checkout import ROOT
-from tests.pulumi_cli.mirror import running_mirror
+from tests.engine.mirror import running_mirror
 from tools.release.bundle import populate
 from tools.release.checksums import required_archives
 from tools.release.images import FILES, pin_images, unpinned_images
@@ -69,7 +69,7 @@ def test_release_requires_all_pins_and_the_published_key(copy: Path, tmp_path: P
     add_made_up_pins(copy)
     assert errors()[0].startswith("SECURITY.md does not name the signing key; add its fingerprint SHA256:")
     for folder in ("tools", "tools/pulumi"):
-        (copy / "talos_stacks/pulumi_cli" / folder / "SHA256SUMS").unlink()
+        (copy / "talos_stacks/engine" / folder / "SHA256SUMS").unlink()
     (copy / "pipelines/gitlab.yml").write_text("job:\n  image: python:3\n")
     heading, *missing = errors()
     assert "run `python -m tools.release.checksums`" in heading and len(missing) == 4 + 16 + 1
@@ -115,7 +115,7 @@ def test_release_has_wheel_sbom_and_signed_checksums(copy: Path, tmp_path: Path)
     (command,) = re.findall(r"```console\n(.*?)```", (ROOT / "SECURITY.md").read_text(), re.S)
     assert subprocess.check_output(["bash", "-ec", command], cwd=release, text=True).split()[1] == public_key.split()[1]
     with ZipFile(next(release.glob("*.whl"))) as wheel:
-        assert {"talos_stacks/pulumi_cli/tools/SHA256SUMS", "talos_stacks/data/requirements-build.txt"} <= {
+        assert {"talos_stacks/engine/tools/SHA256SUMS", "talos_stacks/data/requirements-build.txt"} <= {
             *wheel.namelist()
         }
     (commands,) = re.findall(r"```console\n(ssh-keygen .*?)```", (ROOT / "docs/how-to/install.md").read_text(), re.S)

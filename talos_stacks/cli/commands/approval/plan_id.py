@@ -10,8 +10,8 @@ from typing import Self
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.pulumi_cli.saved_plans.plan_origin import digest_state
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.engine.saved_plans.plan_origin import digest_state
+from talos_stacks.state import StateIndex
 
 _DIGEST_LENGTH = 12
 _FORMAT = re.compile(rf"([1-9][0-9]*)-([1-9][0-9]*)-([0-9a-f]{{{_DIGEST_LENGTH}}})")

@@ -13,8 +13,8 @@ from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, TalosError
 from talos_stacks.clients.talos.hardware import read_addresses, read_hardware, read_routes
 from talos_stacks.clients.talos.system import read_system
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import plural
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _CONCURRENCY = 128  # macOS allows a process 256 open files
 _CONNECT_SECONDS = 4.0  # enough for two lost packets

@@ -36,8 +36,8 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
+from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.project import stack_names
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 
 _CHECKS = (
     check_pulumi,

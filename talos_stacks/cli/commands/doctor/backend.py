@@ -7,13 +7,13 @@ from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed.backend import pulumi_executable, run_in_project, secret_config
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.hints import address_command
+from talos_stacks.core.organization import qualify
+from talos_stacks.engine.stack import PulumiStack, project_name
+from talos_stacks.engine.stack_errors import explain_other_organization
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import plural
 from talos_stacks.project import is_simulated
-from talos_stacks.pulumi_cli.console.hints import address_command
-from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.stack import PulumiStack, project_name
-from talos_stacks.pulumi_cli.stack_errors import explain_other_organization
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology.platforms import platform_secrets
 
 

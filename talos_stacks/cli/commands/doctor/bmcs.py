@@ -11,12 +11,12 @@ from talos_stacks.cli.deployed.bmcs import read_secrets, stack_with_bmcs
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.lifecycle.servers.spec import BootIso, check_redfish_extra
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _TIMEOUT_SECONDS = 5.0
 

@@ -15,10 +15,10 @@ from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import find_in_any_namespace
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
-from talos_stacks.health.probes import ONE_TRY
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.lifecycle.health.probes import ONE_TRY
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -28,7 +28,7 @@ from talos_stacks.machineconfig.checks.cilium_mismatches import CiliumOnNode
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
 
 _NAME = "nodes"

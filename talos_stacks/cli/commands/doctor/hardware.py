@@ -8,13 +8,14 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.core import tokens
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_markers
 from talos_stacks.project.inventory import InventoryError
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 

@@ -9,14 +9,14 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed.plugins import find, package_version
+from talos_stacks.engine.shims import find_language_host
+from talos_stacks.engine.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
+from talos_stacks.engine.tools.settings import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.findings import FindingsError
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.lock import read_lock
 from talos_stacks.project.release import installed_release
-from talos_stacks.pulumi_cli.shims import find_language_host
-from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
-from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.topology.platforms import PROVIDERS
 
 _OWN_PROGRAM = "create it with talos-stacks in it, as in docs/how-to/library.md#set-up-the-project"

@@ -12,12 +12,12 @@ from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.macos_hints import GUIDE, is_macos, with_local_network_hint
 from talos_stacks.clients.image_factory import FactoryError, read_date
+from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import IMAGE_FACTORY, Node
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _TIMEOUT_SECONDS = 5.0
 _MAX_SKEW_SECONDS = 60.0

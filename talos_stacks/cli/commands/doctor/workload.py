@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Iterator
 
 from talos_stacks.cli.commands.doctor.results import Diagnosis
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
 
 

@@ -8,11 +8,11 @@ from talos_stacks.cli.deployed.outages import CommandLock
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
-from talos_stacks.health import etcd_maintenance
-from talos_stacks.health.etcd_alarms import NOSPACE
-from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.members import NodeView
-from talos_stacks.health.polling import label
+from talos_stacks.lifecycle.health import etcd_maintenance
+from talos_stacks.lifecycle.health.etcd_alarms import NOSPACE
+from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+from talos_stacks.lifecycle.health.members import NodeView
+from talos_stacks.lifecycle.health.polling import label
 
 _ABOUT = """Reclaim the free space in etcd's database. The members are defragmented one at a time, the leader last,
 and each serves no requests meanwhile.

@@ -8,10 +8,10 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.health import etcd_maintenance
-from talos_stacks.health.etcd_alarms import CORRUPT, NOSPACE
-from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.members import UNREACHABLE, UNREACHABLE_HINT
+from talos_stacks.lifecycle.health import etcd_maintenance
+from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, NOSPACE
+from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
 
 _ABOUT = """Clear all etcd alarms. Use this after you have raised the quota of a database with a NOSPACE alarm.
 

@@ -10,13 +10,13 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
-from talos_stacks.deployed.comparison import Requirements
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import label
+from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.updates.comparison import Requirements
 
 _ABOUT = """Erase /var on one control plane, including its local volumes, and let it join etcd again with a copy of
 the other members' data. This repairs a member that is corrupt, cannot start, stays a learner or was removed.

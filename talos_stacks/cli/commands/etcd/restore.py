@@ -19,10 +19,9 @@ from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.deployed.comparison import Aspect, Requirements
 from talos_stacks.findings import join_names
-from talos_stacks.health.polling import all_of, label
-from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.health.polling import all_of, label
+from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -33,6 +32,7 @@ from talos_stacks.lifecycle.snapshots.proof import RunningEtcd, finish_restore
 from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
 from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
+from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.topology import Node, Topology
 

@@ -5,7 +5,7 @@ from functools import partial
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.cli.output.terminal import print_progress, warn
-from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.copy import copy_database
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot

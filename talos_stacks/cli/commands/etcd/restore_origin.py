@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.cli.errors import CliError
-from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import ownership
 from talos_stacks.lifecycle.snapshots.origin import ClusterIdentity, Member, fingerprints
 from talos_stacks.machinery import parse_configuration

@@ -14,11 +14,11 @@ from talos_stacks.cli.options import Parsers, add_command, add_talosconfig_optio
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials, address_map
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.migration.talos import Machine, images_in
-from talos_stacks.releases.versions import parse_tag
 
 _ABOUT = """Get the list of nodes from a control plane, then read each node's machine config, system disk, Talos
 version and schematic. This needs a talosconfig with the role os:admin, because machine configs contain secrets."""

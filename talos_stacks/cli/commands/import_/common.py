@@ -23,9 +23,9 @@ from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.placeholder import machine_secrets
+from talos_stacks.machinery.releases.versions import Version, parse_tag
 from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster
 from talos_stacks.project import is_project, stack_names
-from talos_stacks.releases.versions import Version, parse_tag
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _EXIT_FINDINGS = 2

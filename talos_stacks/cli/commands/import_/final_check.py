@@ -13,6 +13,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.projectfile import FILE as PROJECT_FILE
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.cli.project.write_files import write_all
+from talos_stacks.core import limits
 from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.machineconfig.sources import Sources
@@ -20,7 +21,6 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.talos import ImportedCluster
 from talos_stacks.project import PROJECT
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
-from talos_stacks.utilities import limits
 
 
 def stack_secrets(imported: ImportedCluster) -> dict[str, str]:

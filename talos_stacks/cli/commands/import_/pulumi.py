@@ -8,9 +8,10 @@ from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_opti
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.core import tokens
+from talos_stacks.core.trees import walk
 from talos_stacks.migration.shapes import Shape, shape_errors
-from talos_stacks.pulumi_state import StateIndex, StateResource, is_secret, tokens
-from talos_stacks.utilities.trees import walk
+from talos_stacks.state import StateIndex, StateResource, is_secret
 
 _RESOURCE: Shape = {"urn!": str, "type!": str, "inputs": {}, "outputs": {}, "propertyDependencies": {}}
 _EXPORT: Shape = {"deployment!": {"resources!": [_RESOURCE], "pending_operations": [{"resource!": _RESOURCE}]}}

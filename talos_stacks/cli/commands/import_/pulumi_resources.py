@@ -7,9 +7,10 @@ from typing import Any
 from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway
 from talos_stacks.cli.commands.import_.encrypted import documents_in, protected_values
 from talos_stacks.cli.commands.import_.source_secrets import Secret
+from talos_stacks.core import tokens
+from talos_stacks.core.trees import children, walk
 from talos_stacks.findings import format_path
-from talos_stacks.pulumi_state import StateResource, is_secret, reveal, tokens
-from talos_stacks.utilities.trees import children, walk
+from talos_stacks.state import StateResource, is_secret, reveal
 
 TOKENS = {
     "talos_machine_configuration_apply": tokens.CONFIGURATION_APPLY,

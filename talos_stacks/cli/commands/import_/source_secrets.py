@@ -7,11 +7,11 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.core.trees import map_strings
 from talos_stacks.findings import FindingsError, plural
+from talos_stacks.machinery.releases.versions import ImageRef, release_of
 from talos_stacks.migration.talos import KnownSecrets, Machine
 from talos_stacks.migration.talos.known_secrets import BOOLEANS, MIN_EMBEDDED
-from talos_stacks.releases.versions import ImageRef, release_of
-from talos_stacks.utilities.trees import map_strings
 
 Secret = tuple[str, str]
 """A name and a value. A name has several values if the tool may change the value on its way into a config."""

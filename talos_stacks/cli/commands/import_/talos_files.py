@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypted
+from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.paths import title_of
@@ -16,7 +17,6 @@ from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 from talos_stacks.migration.talos.images import image_with_id
-from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
 
 FileKind = Literal["config", "patch", "schematic", "credentials", ""]
 _NAME = re.compile(r"\.(ya?ml|json|patch|j2|tm?pl|tftpl)\b|^talosconfig")

@@ -7,11 +7,11 @@ from dataclasses import replace
 from talos_stacks.cli.commands.import_.attributes import Attributes, address_of, first_ipv4, instances_of
 from talos_stacks.cli.commands.import_.encrypted import documents_in
 from talos_stacks.cli.errors import CliError
+from talos_stacks.core.trees import walk
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.migration.shapes import Shape
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 from talos_stacks.topology.image_source import SCHEMATIC_ID
-from talos_stacks.utilities.trees import walk
 
 _APPLY, _MACHINE = "talos_machine_configuration_apply", "talos_machine"
 NODE_KINDS = (_MACHINE, _APPLY)

@@ -15,13 +15,13 @@ from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_input
+from talos_stacks.core.trees import values_under
 from talos_stacks.findings import format_path
 from talos_stacks.machinery.yaml.lookalikes import describe_lookalike, find_foreign_text
 from talos_stacks.migration.shapes import Shape, shape_errors
 from talos_stacks.migration.talos import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.stack import check_machines
 from talos_stacks.topology.types import LABEL
-from talos_stacks.utilities.trees import values_under
 
 _NODES = " or ".join(talos_provider.NODE_KINDS)
 _PLATFORMS = (openstack, proxmox, scaleway)

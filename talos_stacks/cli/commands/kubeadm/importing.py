@@ -14,6 +14,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.cli.project.texts import read_input
+from talos_stacks.core import limits, terminal_clock
 from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
 from talos_stacks.machinery.authority import describe_ca
 from talos_stacks.machinery.importing import SecretsImportError
@@ -21,7 +22,6 @@ from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secret
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki, pack
 from talos_stacks.migration.secrets_source import pki_files
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
-from talos_stacks.utilities import limits, terminal_clock
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and store them encrypted in the stack file as the secret
 {MACHINE_SECRETS_KEY}. No key is printed.

@@ -8,13 +8,13 @@ from typing import Any
 
 from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
 from talos_stacks.cli.errors import CliError
+from talos_stacks.core.organization import StackName
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, Location, format_path
+from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
+from talos_stacks.machinery.releases.versions import Version, read_version
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.static_pods import static_pods
-from talos_stacks.pulumi_cli.organization import StackName
-from talos_stacks.releases.compatibility import MIGRATION_TALOS
-from talos_stacks.releases.versions import Version, read_version
 from talos_stacks.topology.types import LABEL
 
 

@@ -14,7 +14,7 @@ from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result, print_unmasked
-from talos_stacks.pulumi_cli.console.wrapping import wrap
+from talos_stacks.core.console.wrapping import wrap
 
 _STDOUT = "-"
 _ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other

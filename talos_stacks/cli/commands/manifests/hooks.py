@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.cli.commands.manifests.objects import ManifestObject
+from talos_stacks.core.trees import walk
 from talos_stacks.machineconfig.charts import SkippedHooks
 from talos_stacks.topology.manifests import Chart
-from talos_stacks.utilities.trees import walk
 
 _INSTALL = frozenset(("pre-install", "post-install"))
 _UPGRADE = frozenset(("pre-upgrade", "post-upgrade"))

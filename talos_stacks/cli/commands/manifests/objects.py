@@ -9,8 +9,8 @@ from typing import Any
 
 from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.releases.versions import ImageRef
 
 _SEPARATOR = re.compile(r"^---(?:[ \t].*)?$\n?", re.MULTILINE)
 _HOOK = "helm.sh/hook"

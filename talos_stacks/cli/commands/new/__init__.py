@@ -27,10 +27,10 @@ from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.write_files import write_stack_files
+from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.findings import did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import is_project
-from talos_stacks.pulumi_cli.console.wrapping import wrap
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 

@@ -18,7 +18,7 @@ from talos_stacks.cli.options import (
     selected_stack,
 )
 from talos_stacks.cli.output.terminal import print_json, print_markup, print_result, print_verbatim
-from talos_stacks.pulumi_cli.console.wrapping import wrap
+from talos_stacks.core.console.wrapping import wrap
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Show what the next `up` will do, in the order of its rollout, without changing a node. This needs the

@@ -13,17 +13,18 @@ from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core import tokens
+from talos_stacks.engine.erasure.erasures import find_erasures
+from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
+from talos_stacks.engine.saved_plans.saved_erasures import plan_file, read_erasures
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
-from talos_stacks.program_report.differences import ChangedValue, ConfigChange, Differences
-from talos_stacks.pulumi_cli.erasure.erasures import find_erasures
-from talos_stacks.pulumi_cli.flags import RUN_PROGRAM, flag_names
-from talos_stacks.pulumi_cli.saved_plans.saved_erasures import plan_file, read_erasures
-from talos_stacks.pulumi_state import tokens, urn_type
-from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview
-from talos_stacks.pulumi_state.own_program import lacks_cluster
-from talos_stacks.pulumi_state.program_topology import has_stored_topology
+from talos_stacks.state import urn_type
+from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview
+from talos_stacks.state.own_program import lacks_cluster
+from talos_stacks.state.program_topology import has_stored_topology
+from talos_stacks.state.report.differences import ChangedValue, ConfigChange, Differences
 from talos_stacks.topology import Topology, TopologyError, load
 
 _NODES_NOT_READ = (

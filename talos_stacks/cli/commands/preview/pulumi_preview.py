@@ -5,12 +5,12 @@ from collections.abc import Mapping
 from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli import preview, update_preview
-from talos_stacks.pulumi_cli.lock_holders import describe_lock
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
-from talos_stacks.pulumi_cli.preview import PreviewStep as PreviewStep
-from talos_stacks.pulumi_cli.preview import PulumiPreview as PulumiPreview
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.engine import preview, update_preview
+from talos_stacks.engine.lock_holders import describe_lock
+from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.preview import PreviewStep as PreviewStep
+from talos_stacks.engine.preview import PulumiPreview as PulumiPreview
+from talos_stacks.engine.stack import PulumiStack
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:

@@ -6,8 +6,8 @@ from dataclasses import replace
 from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
-from talos_stacks.program_report.differences import ClusterDifference, ConfigChange
-from talos_stacks.pulumi_state.inputs import reboot_causes
+from talos_stacks.state.inputs import reboot_causes
+from talos_stacks.state.report.differences import ClusterDifference, ConfigChange
 from talos_stacks.topology.platforms import PLATFORMS
 
 _STEP_KINDS = {

@@ -5,14 +5,14 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
+from talos_stacks.core import tokens
+from talos_stacks.engine.erasure.erasures import Erasure, descriptions_of
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.program_report import ProgramReport
-from talos_stacks.program_report.machines import MachineChange
-from talos_stacks.program_report.model import FoundWork
-from talos_stacks.pulumi_cli.erasure.erasures import Erasure, descriptions_of
-from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.vm_migrations import VmMigration
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report.machines import MachineChange
+from talos_stacks.state.report.model import FoundWork
+from talos_stacks.state.vm_migrations import VmMigration
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"

@@ -11,14 +11,14 @@ from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.deployed.differences import DesiredConfigs, find_differences, unconfigured_members
-from talos_stacks.deployed.found_work import with_found_work
-from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.deployed.planning import compare_nodes
-from talos_stacks.deployed.state import DeployedState, InstalledTalos
 from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
+from talos_stacks.lifecycle.updates.found_work import with_found_work
+from talos_stacks.lifecycle.updates.planning import compare_nodes
 from talos_stacks.machinery import ConfigError
-from talos_stacks.program_report.differences import ClusterDifference, Differences
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.state.pending import PendingChanges
+from talos_stacks.state.report.differences import ClusterDifference, Differences
 
 
 def compare_without_state(stack: StackFile, digest: PulumiPreview) -> ClusterDifference | None:

@@ -9,9 +9,9 @@ from talos_stacks.machineconfig.contracts.both_forms import both_forms, form_for
 from talos_stacks.machineconfig.layers import is_imported_patch, layer_folders
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.talos.rederive import is_derivable, is_import_folder
 from talos_stacks.project.files import is_linked, read_file
-from talos_stacks.releases.versions import Contract
 
 
 def derivable_files(project: Path, plan: Plan) -> dict[str, str]:

@@ -9,10 +9,10 @@ from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machinery.releases.compatibility import OLDEST_CONTRACT
+from talos_stacks.machinery.releases.versions import Contract, read_contract
 from talos_stacks.machinery.values import get
 from talos_stacks.project import stack_names
-from talos_stacks.releases.compatibility import OLDEST_CONTRACT
-from talos_stacks.releases.versions import Contract, read_contract
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.stackfile import StackFileError
 

@@ -25,10 +25,10 @@ from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.releases.compatibility import OLDEST_CONTRACT
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.talos.scopes import is_scope_condition
 from talos_stacks.project.files import is_linked
-from talos_stacks.releases.compatibility import OLDEST_CONTRACT
-from talos_stacks.releases.versions import Contract
 
 _LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")
 

@@ -29,11 +29,11 @@ from talos_stacks.machineconfig.contracts.proof import Difference, find_differen
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
+from talos_stacks.machinery.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.versions import Contract, read_contract
 from talos_stacks.machinery.yaml.editing import dump_commented
 from talos_stacks.migration.talos.rederive import Rederivation
-from talos_stacks.releases.compatibility import NEWEST_TALOS
-from talos_stacks.releases.talos_features import uses_documents
-from talos_stacks.releases.versions import Contract, read_contract
 from talos_stacks.topology.contract_raise import declinable_defaults
 from talos_stacks.topology.stackfile import CLUSTER
 

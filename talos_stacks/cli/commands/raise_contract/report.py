@@ -10,6 +10,8 @@ from talos_stacks.cli.commands.raise_contract.patches import ManualEdit
 from talos_stacks.cli.commands.raise_contract.plan import RaisePlan
 from talos_stacks.cli.commands.update.report import diff_lines, section
 from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.core.console.hints import DATA, address_command
+from talos_stacks.core.secret_patterns import PRIVATE_KEY
 from talos_stacks.findings import join_names, plural, show
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.contracts.both_forms import condition
@@ -20,8 +22,6 @@ from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_hidden, is_machine_secret
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
-from talos_stacks.pulumi_cli.console.hints import DATA, address_command
-from talos_stacks.utilities.secret_patterns import PRIVATE_KEY
 
 _GUIDE = "docs/how-to/raise-contract.md"
 _HIDDEN = "***"

@@ -3,16 +3,16 @@
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.waivers import waiver_path
 from talos_stacks.machineconfig.disk_settings import install_expression
+from talos_stacks.machinery.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.yaml.editing import remove_value, set_value
-from talos_stacks.releases.talos_features import uses_documents
-from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Topology
 from talos_stacks.topology.contract_raise import declinable_defaults, proven_since, raise_record
 from talos_stacks.topology.stackfile.document import StackDocument
-from talos_stacks.utilities.trees import walk
 
 
 def _cluster_path(text: str) -> Path:

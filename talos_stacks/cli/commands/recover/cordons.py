@@ -5,9 +5,9 @@ from contextlib import ExitStack
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import warn
-from talos_stacks.pulumi_cli.organization import StackName, use_organization
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import DeployedCluster, StateIndex
+from talos_stacks.core.organization import StackName, use_organization
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.state import DeployedCluster, StateIndex
 
 
 def uncordon(target: PulumiStack) -> list[str]:

@@ -17,18 +17,19 @@ from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.core import tokens
+from talos_stacks.core.machine_identity import Roster
+from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.ports import port_access
+from talos_stacks.engine.ports.port_forwards import Purpose
+from talos_stacks.engine.recovery import recover
+from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack_errors import CORRUPT_STATE, NO_STACK
 from talos_stacks.findings import join_names, plural
-from talos_stacks.machine_identity import Roster
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.lost_state import check_rebuildable
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
-from talos_stacks.pulumi_cli.ports import port_access
-from talos_stacks.pulumi_cli.ports.port_forwards import Purpose
-from talos_stacks.pulumi_cli.recovery import recover
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, NO_STACK
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
+from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 

@@ -5,15 +5,15 @@ from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.deployed.vm_guests import find_guests, proxmox_vms
-from talos_stacks.deployed.vm_identity import MANUAL, VmIdentity, forget_command
+from talos_stacks.engine.lock_holders import require_unlocked
+from talos_stacks.engine.provider_credentials.credentials import store_credentials
+from talos_stacks.engine.recovery.pending_operations import has_orphans
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import did_you_mean
-from talos_stacks.pulumi_cli.lock_holders import require_unlocked
-from talos_stacks.pulumi_cli.provider_credentials.credentials import store_credentials
-from talos_stacks.pulumi_cli.recovery.pending_operations import has_orphans
-from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import StateIndex, StateResource
-from talos_stacks.pulumi_state.vm_uuids import with_accepted_uuid
+from talos_stacks.platforms.proxmox.vm_guests import find_guests, proxmox_vms
+from talos_stacks.platforms.proxmox.vm_identity import MANUAL, VmIdentity, forget_command
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.vm_uuids import with_accepted_uuid
 
 
 def forget_vm(stack: StackRef, target: PulumiStack, name: str) -> int:

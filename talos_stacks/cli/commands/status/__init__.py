@@ -20,8 +20,8 @@ from talos_stacks.cli.options import (
     selected_stack,
     selected_stack_ref,
 )
+from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.project import stack_names
-from talos_stacks.pulumi_cli.passphrase import ask_for_passphrase
 
 _ABOUT = """Show the current state of all nodes, etcd and the Kubernetes API, and what is wrong with them. Nothing is
 changed. A node that does not respond within three seconds is reported as unknown, never as gone.

@@ -13,11 +13,12 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd_maintenance, node_status
-from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.lease import Heartbeat, renewal_timeout
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.core import tokens
+from talos_stacks.lifecycle.health import etcd_maintenance, node_status
+from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
+from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.kubeadm_removal.marker import has_unfinished_removal
@@ -27,9 +28,9 @@ from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.program_report.model import OpenRecord
-from talos_stacks.pulumi_state import StateIndex, tokens
-from talos_stacks.pulumi_state.begun_update import NONE_CHANGED, ChangedNodes
+from talos_stacks.state import StateIndex
+from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
+from talos_stacks.state.report.model import OpenRecord
 from talos_stacks.topology import Node, Topology
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)

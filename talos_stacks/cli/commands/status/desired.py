@@ -12,22 +12,22 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.deployed.drift import NodeComparison
-from talos_stacks.deployed.pending import PendingChanges
-from talos_stacks.deployed.state import DeployedState
 from talos_stacks.findings import Finding
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.health.reconfigure import RECONFIGURE
-from talos_stacks.health.try_mode import trial_end
-from talos_stacks.lifecycle.rollout.difference import InstalledTalos
+from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
+from talos_stacks.lifecycle.health.try_mode import trial_end
+from talos_stacks.lifecycle.updates.drift import NodeComparison
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.own_program import lacks_cluster
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.difference import InstalledTalos
+from talos_stacks.state.own_program import lacks_cluster
+from talos_stacks.state.pending import PendingChanges
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"

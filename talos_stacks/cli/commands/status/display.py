@@ -29,12 +29,12 @@ from talos_stacks.cli.output.terminal import (
 )
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.deployed.state import DeployedState
+from talos_stacks.core import terminal_clock
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.utilities import terminal_clock
 
 _COLUMNS = (
     *("name", "role", "version", "schematic", "stage", "ready", "etcd", "time", "kubelet", "cordoned"),

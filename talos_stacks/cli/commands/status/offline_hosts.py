@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Collection
 
 from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.deployed.vm_guests import provider_client, proxmox_vms
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.host_outage import MANUAL
+from talos_stacks.platforms.proxmox.vm_guests import provider_client, proxmox_vms
+from talos_stacks.state import StateIndex
+from talos_stacks.state.host_outage import MANUAL
 
 _TIMEOUT_SECONDS = 10.0
 """The API's endpoint may be on the host that is down, and `status` must not wait long for it."""

@@ -23,12 +23,12 @@ from talos_stacks.cli.output.table import format_cell, format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.settings import storage_for
 from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.pulumi_cli.console.hints import address_hints_to
 from talos_stacks.topology import Topology
 
 Row = dict[str, Any]

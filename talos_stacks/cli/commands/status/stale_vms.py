@@ -4,11 +4,11 @@ from dataclasses import dataclass, field
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import observe_vm
-from talos_stacks.deployed.vm_guests import NO_CLIENT, provider_client
-from talos_stacks.deployed.vm_identity import Guest, VmIdentity
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.host_outage import MANUAL, stale_vms
-from talos_stacks.pulumi_state.vm_uuids import stale_uuids
+from talos_stacks.platforms.proxmox.vm_guests import NO_CLIENT, provider_client
+from talos_stacks.platforms.proxmox.vm_identity import Guest, VmIdentity
+from talos_stacks.state import StateIndex
+from talos_stacks.state.host_outage import MANUAL, stale_vms
+from talos_stacks.state.vm_uuids import stale_uuids
 
 
 @dataclass

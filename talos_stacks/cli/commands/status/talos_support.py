@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from datetime import date
 
 from talos_stacks.findings import join_names
-from talos_stacks.health.node_status import NodeReport
-from talos_stacks.releases.community_support import CommunitySupport, community_support
-from talos_stacks.releases.compatibility import NEWEST_TALOS
-from talos_stacks.releases.versions import Contract, parse_tag
+from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.machinery.releases.community_support import CommunitySupport, community_support
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
+from talos_stacks.machinery.releases.versions import Contract, parse_tag
 
 _GUIDE = "docs/reference/versions.md#community-support"
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from talos_stacks.findings import Finding, Location, show
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.restricted_secrets import program_credentials, restricted_uses
+from talos_stacks.migration.restricted_secrets import program_credentials, restricted_uses
 from talos_stacks.topology import TopologyError, load, stackfile
 from talos_stacks.topology.stackfile.reading import read_clusters
 from talos_stacks.topology.stackfile.review import REVIEW_HINT

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
 from talos_stacks.cli.commands.take.inputs import Inputs, Link
+from talos_stacks.engine.stack import project_name
 from talos_stacks.findings import Finding, Location, show
 from talos_stacks.project.shared_files import SharedFileError, read_shared_file, reject_link
-from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.stackfile import StackFileError
 from talos_stacks.topology.stackfile.document import StackDocument

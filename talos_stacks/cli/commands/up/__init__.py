@@ -25,10 +25,10 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli.console.wrapping import wrap
-from talos_stacks.pulumi_cli.flags import flag_names, flag_values, without_flag
-from talos_stacks.pulumi_cli.saved_plans.plan_origin import SINGLE_USE, require_fresh
-from talos_stacks.pulumi_cli.stack_errors import precheck_error
+from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.engine.flags import flag_names, flag_values, without_flag
+from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE, require_fresh
+from talos_stacks.engine.stack_errors import precheck_error
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
 _REJECTED = {

@@ -22,13 +22,13 @@ from talos_stacks.cli.output.terminal import colorize, print_result, printable
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.console.hints import address_command, address_hints, hints_for
+from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE, require_fresh
+from talos_stacks.engine.saved_plans.plans import enforcing_options
+from talos_stacks.engine.saved_plans.saved_erasures import plan_file
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.console.hints import address_command, address_hints, hints_for
-from talos_stacks.pulumi_cli.console.wrapping import wrap
-from talos_stacks.pulumi_cli.saved_plans.plan_origin import SINGLE_USE, require_fresh
-from talos_stacks.pulumi_cli.saved_plans.plans import enforcing_options
-from talos_stacks.pulumi_cli.saved_plans.saved_erasures import plan_file
 
 
 def update_all(options: argparse.Namespace) -> int:

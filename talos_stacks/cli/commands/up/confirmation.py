@@ -12,8 +12,8 @@ from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.output.erasures import format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result
-from talos_stacks.pulumi_cli.erasure.erasures import descriptions_of, find_erasures
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.engine.erasure.erasures import descriptions_of, find_erasures
+from talos_stacks.state import StateIndex
 
 
 def show_plan(plan: PlannedUpdate) -> None:

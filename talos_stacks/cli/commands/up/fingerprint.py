@@ -10,9 +10,9 @@ from typing import Self
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.engine.saved_plans.file_digests import digest_each_file
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.saved_plans.file_digests import digest_each_file
-from talos_stacks.pulumi_state import StateIndex, StateResource
+from talos_stacks.state import StateIndex, StateResource
 
 _FRESH_MINUTES = 10
 """How long a preview is trusted for what no file shows: the platform, the nodes and a foundation's outputs."""

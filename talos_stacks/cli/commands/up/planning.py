@@ -28,21 +28,22 @@ from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.health.reconfigure import RECONFIGURE
-from talos_stacks.internal_variables import (
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import (
     CONFIRMED_DRIFT,
     CONFIRMED_ERASURES,
     CONFIRMED_INPUTS,
     PRECEDES_UPDATE,
     REVERT_EDITS,
 )
-from talos_stacks.pulumi_cli.erasure.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
-from talos_stacks.pulumi_cli.flags import without_flag
-from talos_stacks.pulumi_cli.provider_credentials.credentials import store_credentials
-from talos_stacks.pulumi_cli.replace_targets import named_for_replacement, tolerating_deletion
-from talos_stacks.pulumi_cli.saved_plans.saved_erasures import require_saved
-from talos_stacks.pulumi_state import StateIndex, StateResource, tokens
-from talos_stacks.pulumi_state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
+from talos_stacks.engine.erasure.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.engine.flags import without_flag
+from talos_stacks.engine.provider_credentials.credentials import store_credentials
+from talos_stacks.engine.replace_targets import named_for_replacement, tolerating_deletion
+from talos_stacks.engine.saved_plans.saved_erasures import require_saved
+from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)

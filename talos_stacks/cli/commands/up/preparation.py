@@ -15,19 +15,19 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile, has_encrypted_values
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
+from talos_stacks.core import terminal_clock
+from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
+from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
+from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
+from talos_stacks.engine.recovery import recover
+from talos_stacks.engine.recovery.pending_operations import can_leave_orphan
+from talos_stacks.engine.stack import PulumiError, PulumiStack, is_cloud
+from talos_stacks.engine.stack_errors import NO_STACK, explain_error
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import talos_servers
-from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
-from talos_stacks.pulumi_cli.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
-from talos_stacks.pulumi_cli.ports.port_access import close_leftover_ports, closing_ports_if_locked
-from talos_stacks.pulumi_cli.recovery import recover
-from talos_stacks.pulumi_cli.recovery.pending_operations import can_leave_orphan
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, is_cloud
-from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.leftovers import Leftovers
+from talos_stacks.state import StateIndex
+from talos_stacks.state.leftovers import Leftovers
 from talos_stacks.topology import Topology
-from talos_stacks.utilities import terminal_clock
 
 
 def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:

@@ -4,7 +4,8 @@ from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.core import tokens
+from talos_stacks.state import StateIndex
 
 
 def follow_new_name(stack: StackFile, state: StateIndex, name: str, *, yes: bool) -> bool:

@@ -27,17 +27,17 @@ from talos_stacks.cli.deployed.update import new_log, run_update
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.health.unmet import Unknown
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.organization import qualify
+from talos_stacks.engine.flags import flag_values, without_flag
+from talos_stacks.engine.lock_holders import blocking_holders, require_dead_holders
+from talos_stacks.engine.ports.port_access import closing_ports_if_locked
+from talos_stacks.engine.stack import PulumiError
+from talos_stacks.engine.stack_errors import LOCKED
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.open_records import combine_per_node
-from talos_stacks.program_report.model import OpenRecord
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.flags import flag_values, without_flag
-from talos_stacks.pulumi_cli.lock_holders import blocking_holders, require_dead_holders
-from talos_stacks.pulumi_cli.organization import qualify
-from talos_stacks.pulumi_cli.ports.port_access import closing_ports_if_locked
-from talos_stacks.pulumi_cli.stack import PulumiError
-from talos_stacks.pulumi_cli.stack_errors import LOCKED
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.report.model import OpenRecord
 
 
 def update_stack(

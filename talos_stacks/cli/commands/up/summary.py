@@ -9,14 +9,14 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.progress.rows import CLUSTER
 from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.console.hints import address_command
+from talos_stacks.core.console.wrapping import keep_whole, wrap
+from talos_stacks.core.progress import ProgressEvent
+from talos_stacks.engine.offline_hosts import next_steps
+from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
 from talos_stacks.findings import join_names
-from talos_stacks.progress import ProgressEvent
 from talos_stacks.project import find_project
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.console.hints import address_command
-from talos_stacks.pulumi_cli.console.wrapping import keep_whole, wrap
-from talos_stacks.pulumi_cli.offline_hosts import next_steps
-from talos_stacks.pulumi_cli.provider_credentials.credential_hints import credential_hints
 
 _TITLE_WIDTH = 14
 _OUTCOMES = {0: "succeeded", INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "stopped at its time limit"}

@@ -6,9 +6,9 @@ import time
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.progress.engine_output import is_time_limit
-from talos_stacks.internal_variables import DEADLINE
+from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.internal_variables import DEADLINE
 from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
-from talos_stacks.pulumi_cli.console.entrypoint import INTERRUPTED
 
 TIME_LIMIT_REACHED = 3
 """The exit code of an update that has work left, although nothing has failed."""

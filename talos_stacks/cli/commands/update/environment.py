@@ -23,10 +23,10 @@ from talos_stacks.cli.project.environment import (
     reads_running_installation,
     runs_in_virtualenv,
 )
+from talos_stacks.core import terminal_clock
 from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.project import PACKAGE
 from talos_stacks.project.install_packages import install
-from talos_stacks.utilities import terminal_clock
 
 _VENV = ".venv"
 _BUILDS = ".venvs"

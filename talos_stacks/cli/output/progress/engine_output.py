@@ -9,10 +9,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
+from talos_stacks.core.masking import mask
+from talos_stacks.core.private_keys import redact_keys
+from talos_stacks.core.progress import EventKind, ProgressEvent
 from talos_stacks.findings import WARNING_PREFIX
-from talos_stacks.progress import EventKind, ProgressEvent
-from talos_stacks.utilities.masking import mask
-from talos_stacks.utilities.private_keys import redact_keys
 
 Event: TypeAlias = Mapping[str, Any]
 _ERROR_PREFIX = "error: "

@@ -7,8 +7,8 @@ from typing import IO
 from talos_stacks.cli.output.html_report import format_duration
 from talos_stacks.cli.output.progress.rows import Row, name_width
 from talos_stacks.cli.output.terminal import colorize, printable
-from talos_stacks.pulumi_cli.console.hints import address_hints
-from talos_stacks.pulumi_cli.console.wrapping import terminal_size, wrap
+from talos_stacks.core.console.hints import address_hints
+from talos_stacks.core.console.wrapping import terminal_size, wrap
 
 _NO_WRAP, _WRAP, _ERASE_BELOW = "\x1b[?7l", "\x1b[?7h", "\x1b[J"
 _INDENT = "    "

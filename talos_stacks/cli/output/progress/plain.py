@@ -6,7 +6,7 @@ from typing import IO
 from talos_stacks.cli.output.html_report import format_duration, format_seconds
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.output.terminal import printable
-from talos_stacks.pulumi_cli.console.hints import address_hints
+from talos_stacks.core.console.hints import address_hints
 
 _HEARTBEAT_SECONDS = 60.0
 """After this long without a line, the view says what the update is waiting for."""

@@ -17,10 +17,11 @@ from talos_stacks.cli.output.progress.engine_output import (
 )
 from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, KUBELET
-from talos_stacks.health.polling import HEARTBEAT_INTERVAL
+from talos_stacks.core import tokens
+from talos_stacks.core.progress import EventKind, ProgressEvent
+from talos_stacks.lifecycle.health.polling import HEARTBEAT_INTERVAL
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
-from talos_stacks.progress import EventKind, ProgressEvent
-from talos_stacks.pulumi_state import tokens, urn_name, urn_type
+from talos_stacks.state import urn_name, urn_type
 
 CLUSTER = "cluster"
 """The row for steps that belong to no single node."""

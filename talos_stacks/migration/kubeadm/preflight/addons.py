@@ -5,13 +5,13 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.clients.kubernetes.budgets import has_unhealthy_pods
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import show
 from talos_stacks.migration.kubeadm.kube_vip import find_kube_vip
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
 _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")

@@ -7,13 +7,13 @@ from functools import cached_property
 from typing import Any
 
 from talos_stacks.findings import Location
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.nodes import address_of, is_control_plane, kubeadm_node_objects
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Topology
 
 EVIDENCE = "NodeEvidence"

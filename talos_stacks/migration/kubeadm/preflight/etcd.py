@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, Location, join_names
+from talos_stacks.machinery.releases.compatibility import ETCD, etcd_join_error
+from talos_stacks.machinery.releases.talos_features import SAFE_LEARNERS, can_lose_learner_promotion
+from talos_stacks.machinery.releases.versions import Contract, Version, image_version
 from talos_stacks.migration.kubeadm import control_plane
 from talos_stacks.migration.kubeadm.api_server import check_etcd_servers
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, Severity, blocker, unknown
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
-from talos_stacks.releases.compatibility import ETCD, etcd_join_error
-from talos_stacks.releases.talos_features import SAFE_LEARNERS, can_lose_learner_promotion
-from talos_stacks.releases.versions import Contract, Version, image_version
 
 _PORT = "2379"
 _LAST_WITH_V2 = Contract(3, 5)

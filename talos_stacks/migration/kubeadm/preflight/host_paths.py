@@ -7,11 +7,11 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.volumes import is_below, is_stored_on
 from talos_stacks.findings import show
+from talos_stacks.machinery.releases.talos_features import lacks_kubelet_plugin_folder
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
-from talos_stacks.releases.talos_features import lacks_kubelet_plugin_folder
 
 _AVAILABLE = (
     *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni"),  # noqa: S108 - not opened

@@ -6,6 +6,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.kubernetes.kubeadm import config_map_names
+from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.core.trees import walk
 from talos_stacks.findings import Location
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.cluster import convert_endpoint, is_loopback
@@ -14,8 +16,6 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
-from talos_stacks.utilities.trees import walk
 
 _API_PORT = str(KUBERNETES_API_PORT)
 _KUBEPRISM_PORT = "7445"

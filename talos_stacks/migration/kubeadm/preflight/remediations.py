@@ -5,13 +5,13 @@ from datetime import timedelta
 from typing import Any
 from urllib.parse import urlsplit
 
+from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN
 from talos_stacks.migration.kubeadm.cluster import convert_endpoint
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cilium import ENVOY, agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE
 from talos_stacks.migration.yaml_writer import Commented, block, comment
-from talos_stacks.utilities.secret_patterns import BOOTSTRAP_TOKEN
 
 TOKEN_FILE = "bootstrap-token.yaml"  # noqa: S105 - a file name
 _LIFETIME = timedelta(days=30)

@@ -6,6 +6,7 @@ from dataclasses import replace
 from ipaddress import ip_network
 
 from talos_stacks.findings import Finding, format_path
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.api_server import convert_api_server
 from talos_stacks.migration.kubeadm.cluster import api_servers_by_tag, convert_endpoint, endpoint_url
 from talos_stacks.migration.kubeadm.configuration import Argument
@@ -16,7 +17,6 @@ from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_subnet, parse_version
-from talos_stacks.releases.versions import Version
 
 
 class _WithoutFiles(SourceCluster):

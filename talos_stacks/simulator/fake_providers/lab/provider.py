@@ -6,7 +6,7 @@ from ipaddress import ip_network
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.fake_providers import images
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError, Resource, by_token

@@ -8,9 +8,9 @@ import uuid
 from collections.abc import Mapping
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.core.trees import values_under
 from talos_stacks.simulator.fake_providers import cloud
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
-from talos_stacks.utilities.trees import values_under
 
 
 def preexisting() -> cloud.Inventory:

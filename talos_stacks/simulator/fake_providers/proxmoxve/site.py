@@ -13,9 +13,9 @@ from typing import Any
 
 import yaml
 
+from talos_stacks.core.trees import values_under
 from talos_stacks.simulator.fake_providers.cloud import lab_stack
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.utilities.trees import values_under
 
 DESCRIPTION = "LAB_PROXMOX_SITE"
 """The environment variable with the path of the site description."""

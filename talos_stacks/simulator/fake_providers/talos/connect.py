@@ -10,10 +10,10 @@ from typing import TypeVar
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code, CredentialsError
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.values import Properties
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 T = TypeVar("T")
 Operation = Callable[[Client], Awaitable[T]]

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Mapping
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import common_pb2, image_pb2, machine_pb2
-from talos_stacks.releases.versions import ImageRef
+from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import pulls, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler

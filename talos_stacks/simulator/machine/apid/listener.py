@@ -15,7 +15,7 @@ from grpclib.protocol import H2Protocol
 from grpclib.server import Server, Stream
 
 from talos_stacks.clients.talos.channel import NoDetails
-from talos_stacks.utilities.ports import TALOS_API_PORT
+from talos_stacks.core.ports import TALOS_API_PORT
 
 
 class _Methods:

@@ -15,11 +15,11 @@ from multidict import MultiDict
 
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.clients.talos.channel import NoDetails
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.apid.roles import ROLE_METADATA
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.routing import can_reach
 from talos_stacks.simulator.stackfile import parse_address
-from talos_stacks.utilities.ports import TALOS_API_PORT
 
 _PROXY_METADATA = ("node", "nodes", "proxyfrom", ROLE_METADATA)
 _ONE_TO_MANY_SERVICES = ("machine.MachineService", "cluster.ClusterService", "storage.StorageService")

@@ -11,12 +11,12 @@ from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.controllers import account_talosconfig
 from talos_stacks.simulator.machine.documents import Document, section
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.services.endpoints import admin_tls
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _API_VERSION = "talos.dev/v1alpha1"
 _KEY = "config"

@@ -6,7 +6,7 @@ default ``httpCheckFrequency``, and the recording timeline-apiserver-bad-flag.js
 
 import asyncio
 
-from talos_stacks.health.desired_pods import CONFIG_FILE_VERSION, CONFIG_VERSION, SECRETS_VERSION
+from talos_stacks.lifecycle.health.desired_pods import CONFIG_FILE_VERSION, CONFIG_VERSION, SECRETS_VERSION
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.pods import Pod

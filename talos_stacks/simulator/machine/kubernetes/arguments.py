@@ -4,6 +4,7 @@ import ipaddress
 from collections.abc import Mapping
 from pathlib import PurePosixPath
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.flags import extra_flags
@@ -11,7 +12,6 @@ from talos_stacks.simulator.machine.kubernetes import audit
 from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
 from talos_stacks.simulator.machine.services.etcd_process import client_url
 from talos_stacks.simulator.machine.services.kubelet import node_ips
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 NODE_MONITOR_ARGUMENTS = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
 """Mark a Node as unreachable sooner than the default 50 s, but late enough to tolerate a busy host."""

@@ -8,12 +8,12 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.http import Client, Response
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 API_SERVER = "kube-apiserver"
 _POLL = 0.2  # real seconds, because the components run in real time

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from talos_stacks.clients.talos.address_map import format_host_port
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import Document, decode_ca, section
 from talos_stacks.simulator.machine.pki import CertKeyPair
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
 

@@ -5,6 +5,7 @@ import json
 from dataclasses import replace
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import durations
@@ -24,7 +25,6 @@ from talos_stacks.simulator.machine.pki import server_context
 from talos_stacks.simulator.machine.pods import Container
 from talos_stacks.simulator.machine.resources.kubernetes import API_SERVER, STATIC_PODS
 from talos_stacks.simulator.machine.services.kubelet import node_ips
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _NODES = "/api/v1/nodes"
 _NODE = f"{_NODES}/"

@@ -14,6 +14,7 @@ from google.protobuf.struct_pb2 import Struct
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifestsConfigSpec
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.flags import extra_flags
@@ -23,7 +24,6 @@ from talos_stacks.simulator.machine.resources.base import Item, ResourceContext,
 from talos_stacks.simulator.machine.services.kubelet import registered_taints
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.time_sync import time_protocol
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 API_SERVER, SCHEDULER = "kube-apiserver", "kube-scheduler"
 SECTIONS = {API_SERVER: "apiServer", "kube-controller-manager": "controllerManager", SCHEDULER: "scheduler"}

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.image_factory.schematic import extensions_in
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
@@ -14,7 +15,6 @@ from talos_stacks.simulator.machine.resources.services import SERVICES
 from talos_stacks.simulator.machine.resources.system import SYSTEM
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.time_sync import is_synchronized
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.clients.talos.address_map import format_host_port
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.context import BootContext
@@ -19,7 +20,6 @@ from talos_stacks.simulator.machine.pki import client_context, issued_by
 from talos_stacks.simulator.machine.routing import can_reach, has_route
 from talos_stacks.simulator.machine.views import NodeView
 from talos_stacks.simulator.stackfile import parse_address
-from talos_stacks.utilities.ports import KUBERNETES_API_PORT
 
 _RETRIES_PER_SECOND = 50
 """The limit on retries per real second of all kubelets together. Hundreds of kubelets would starve the cluster."""

@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.tools import cache_folder, release_folders, version_output
-from talos_stacks.pulumi_cli.tools.build import BuildPlan, ToolError, build
-from talos_stacks.releases.versions import Contract, Version, read_version
+from talos_stacks.engine.tools import cache_folder, release_folders, version_output
+from talos_stacks.engine.tools.build import BuildPlan, ToolError, build
+from talos_stacks.machinery.releases.versions import Contract, Version, read_version
 
 PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 KUBEADM = "kubeadm"

@@ -3,7 +3,7 @@
 import sys
 from functools import partial
 
-from talos_stacks.pulumi_cli.tools import ToolError
+from talos_stacks.engine.tools import ToolError
 from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs
 
 

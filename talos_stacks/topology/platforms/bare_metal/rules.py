@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator, Mapping
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
-from talos_stacks.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.topology.disk import Disk, is_same_disk
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.platforms.bare_metal.node import EXAMPLE_DISK, BareMetalNode, bmc_of

@@ -1,6 +1,6 @@
 """The OpenStack platform: settings, node model and rules."""
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.openstack import rules
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode

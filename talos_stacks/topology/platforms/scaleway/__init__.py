@@ -1,6 +1,6 @@
 """The Scaleway platform: settings, node model and rules."""
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
 from talos_stacks.topology.platforms.base import PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.scaleway import rules
 from talos_stacks.topology.platforms.scaleway.node import ScalewayNode

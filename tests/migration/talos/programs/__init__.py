@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import Tool, ToolError, ensure_tool
+from talos_stacks.engine.tools import Tool, ToolError, ensure_tool
 from tests.refused_modules import REASON, is_refused
 
 TALHELPER = Tool(

@@ -2,7 +2,7 @@
 
 import sys
 
-from talos_stacks.pulumi_cli.tools import ToolError
+from talos_stacks.engine.tools import ToolError
 from tests.migration.talos.programs import find_talhelper
 from tests.refused_modules import REASON
 

@@ -14,8 +14,8 @@ from talos_stacks.cli.deployed.labs import is_inside_lab
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import join_names
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.platforms import PLATFORMS

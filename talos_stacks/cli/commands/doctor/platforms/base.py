@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from talos_stacks.cli.commands.doctor.results import Diagnosis
+from talos_stacks.core.console.hints import address_command
 from talos_stacks.findings import did_you_mean, join_names, plural
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
-from talos_stacks.pulumi_cli.console.hints import address_command
-from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Node
 
 _MALFORMED = (LookupError, TypeError, ValueError, AttributeError)

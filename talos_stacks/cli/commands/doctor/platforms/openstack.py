@@ -21,8 +21,8 @@ from talos_stacks.cli.macos_hints import with_ca_hint
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.findings import join_names
-from talos_stacks.platform_clients import openstack_login, platform_client
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.platforms.clients import openstack_login, platform_client
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import OpenStackSettings, Topology
 from talos_stacks.topology.platforms.openstack.node import MIN_DISK_GIB
 

@@ -20,9 +20,9 @@ from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.cli.macos_hints import with_ca_hint, with_local_network_hint
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
 from talos_stacks.findings import join_names
-from talos_stacks.platform_clients import platform_client, proxmox_login
-from talos_stacks.pulumi_state import StateIndex
-from talos_stacks.pulumi_state.inputs import DISK_TAG
+from talos_stacks.platforms.clients import platform_client, proxmox_login
+from talos_stacks.state import StateIndex
+from talos_stacks.state.inputs import DISK_TAG
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
 from talos_stacks.topology.platforms.proxmox.node import vm_tags
 from talos_stacks.topology.platforms.proxmox.settings import starts_with_letter

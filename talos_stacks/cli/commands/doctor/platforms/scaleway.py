@@ -20,7 +20,7 @@ from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
 from talos_stacks.clients.scaleway.instances import server_types, shortages
 from talos_stacks.findings import join_names, plural
-from talos_stacks.platform_clients import ScalewayLogin, platform_client
+from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 

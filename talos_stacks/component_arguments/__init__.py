@@ -1,4 +1,0 @@
-"""The flags, feature gates and admission plugins of each version of the Kubernetes components, etcd and Flannel."""
-
-from talos_stacks.component_arguments.settings import Setting, settings_of
-from talos_stacks.component_arguments.tables import FLAG, GATE, PLUGIN, Table, table_of

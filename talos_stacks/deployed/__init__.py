@@ -1,1 +1,0 @@
-"""What is deployed, according to the Pulumi state. The program and the commands read the same record."""

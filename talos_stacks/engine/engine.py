@@ -1,0 +1,49 @@
+"""The Pulumi process that runs this program or provider, and access to its stack."""
+
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Self
+
+import psutil
+
+from talos_stacks.engine.flags import STACK_FLAGS, variable_of
+from talos_stacks.engine.invocation import invocations
+from talos_stacks.engine.stack import PulumiError, PulumiStack, run_pulumi
+
+
+@dataclass(frozen=True)
+class Engine:
+    """A running Pulumi command."""
+
+    stack: PulumiStack
+    environment: Mapping[str, str] = field(repr=False)
+    """The variables with which another Pulumi command reaches the same stack, without this command's options."""
+    processes: tuple[int, ...]
+    """The IDs of Pulumi and of the plugin that this process belongs to. Once either has exited, no step runs."""
+
+    @classmethod
+    def of_stack(cls, name: str) -> Self:
+        """Find the command that works on the stack with this short name. Raises PulumiError."""
+        try:
+            command = invocations(name)[0]
+            pulumi, own = psutil.Process(command.pid), psutil.Process()
+            plugin = [process.pid for process in (own, *own.parents()) if process.ppid() == pulumi.pid]
+            executable, variables = Path(pulumi.exe()), {**os.environ, **pulumi.environ()}
+        except (IndexError, psutil.Error):
+            raise PulumiError("cannot inspect the process of Pulumi; run it as the program's user") from None
+        environment = {key: value for key, value in variables.items() if not key.startswith(variable_of(""))}
+        config_file = variable_of("--config-file")
+        if file := [variables.get(config_file), *command.values("--config-file")][-1]:
+            environment[config_file] = file
+        # Only the full name has the organization.
+        full_name = [variables.get(variable_of("--stack")), *command.values(*STACK_FLAGS)][-1]
+        full_name = full_name or variables.get("PULUMI_STACK")
+        if not full_name:
+            selected = run_pulumi(executable, "stack", "--show-name", folder=command.folder, environment=environment)
+            full_name = selected.stdout.strip()
+        stack = PulumiStack(executable, full_name, command.folder)
+        if stack.short_name != name:
+            raise PulumiError(f"{name} is not the selected stack; run the command again with --stack {name}")
+        return cls(stack, environment, (pulumi.pid, *plugin))

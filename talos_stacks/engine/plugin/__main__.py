@@ -1,0 +1,11 @@
+"""The plugin process that Pulumi starts: ``python -m talos_stacks.engine.plugin ENGINE_ADDRESS``."""
+
+import sys
+
+from talos_stacks.core.process import tune_garbage_collector
+
+if __name__ == "__main__":
+    tune_garbage_collector(100_000)
+    from talos_stacks.engine.plugin.server import main
+
+    main(sys.argv[1:])

@@ -1,0 +1,128 @@
+"""Clean up after the operations that an interrupted update has left pending."""
+
+from collections.abc import Mapping
+from importlib import import_module
+from typing import Any
+
+from talos_stacks.core import tokens
+from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
+from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.state import Resource, StateIndex, StateResource
+
+_REPEATABLE = {
+    "pulumi",
+    "talos",
+    "talos-stacks",
+    tokens.BOOTSTRAP_MANIFESTS,
+    tokens.DEPARTURE,
+    tokens.GUARD,
+    tokens.IMAGE_FILE,
+    tokens.KUBERNETES,
+    tokens.MANIFESTS,
+    tokens.MANIFEST_SECRETS,
+    tokens.MEMBERSHIP,
+    tokens.PASSWORD,
+    tokens.RELEASE,
+    tokens.ROTATED_SECRETS,
+    tokens.ROTATION,
+    tokens.TALOS_ACCESS,
+}
+"""The packages and types whose creation can be repeated without duplicating anything outside the state.
+
+Secrets, schematics and machine configs come out the same, a bootstrap is checked for first, and a kubeconfig is only
+read. The lifecycle resources resume from what they observe, and an image file is reused or overwritten."""
+
+
+def can_leave_orphan(operation: dict[str, Any]) -> bool:
+    """Return whether a pending operation may have created something that the state lacks."""
+    resource = StateResource.of(operation["resource"])
+    return operation["type"] == "creating" and _REPEATABLE.isdisjoint((resource.package, resource.type))
+
+
+def has_orphans(deployment: Mapping[str, Any]) -> bool:
+    """Return whether any pending operation of an exported state can have left an orphan."""
+    return any(map(can_leave_orphan, deployment.get("pending_operations") or ()))
+
+
+def require_access_to_orphans(
+    stack: PulumiStack, deployment: Mapping[str, Any], *, force: bool, may_leave_orphans: bool
+) -> None:
+    """Raise PulumiError unless the platform accepts the credential. The suggested command repeats ``force``."""
+    if not has_orphans(deployment):
+        return
+    from talos_stacks.engine.provider_credentials.credentials import find_credential_problem  # slow to import
+
+    problem = find_credential_problem(stack)
+    if problem is None:
+        return
+    message = f"{problem.message}, so what the last update of {stack.name} was creating cannot be cleaned up"
+    if problem.is_denied:
+        raise PulumiError(f"{message}; {REPLACE_HINT}, and run this command again ({MANUAL})")
+    if not may_leave_orphans:
+        options = "--leave-orphans --force" if force else "--leave-orphans"
+        raise PulumiError(
+            f"{message}; try again when the platform answers. If you cannot wait, run"
+            f" `talos-stacks recover --stack {stack.name} {options}`, and delete what it names yourself"
+        )
+
+
+def clean_up(stack: PulumiStack, deployment: Mapping[str, Any], *, may_leave_orphans: bool) -> list[str]:
+    """Delete the orphans of all pending operations with the current credentials, and return one line per action.
+
+    Raises OrphanError, which names each that may be left.
+    """
+    from talos_stacks.engine.provider_credentials.credential_copies import with_inputs  # these are slow to import
+    from talos_stacks.engine.provider_credentials.credentials import unstored_logins
+
+    # The state cannot get these yet, because its import would drop the operations.
+    logins = unstored_logins(stack) if has_orphans(deployment) else {}
+    actions, failures = [], []
+    for operation in deployment.get("pending_operations") or ():
+        # Each deletion reads the state again. An update may have stored the resource since ``deployment`` was exported.
+        state = StateIndex.of_deployment(with_inputs(stack.deployment(), logins)) if logins else None
+        try:
+            actions += clean_up_operation(stack, operation, state, may_leave_orphan=may_leave_orphans)
+        except OrphanError as error:
+            resource = StateResource.of(operation["resource"])
+            failures.append(f"  {resource.kind} {resource.name}: {error}")
+    if failures:
+        raise OrphanError(
+            "\n".join([f"what the last update of {stack.name} was creating is not cleaned up:", *failures])
+        )
+    return actions
+
+
+def clean_up_operation(
+    stack: PulumiStack, operation: dict[str, Any], state: StateIndex | None = None, *, may_leave_orphan: bool = True
+) -> list[str]:
+    """Delete the orphan of a pending operation if that can be identified, and describe both.
+
+    Without ``may_leave_orphan``, a failed deletion raises OrphanError. ``state`` takes the place of the stored state.
+    """
+    resource = StateResource.of(operation["resource"])
+    lines = [f"no longer pending, interrupted while {operation['type']}: {resource.type} {resource.name}"]
+    if can_leave_orphan(operation):
+        try:
+            lines.append(f"  {_handle_orphan(stack, operation['resource'], state)}")
+        except OrphanError as error:
+            if not may_leave_orphan:
+                raise
+            lines.append(f"  {error}")
+    return lines
+
+
+def _handle_orphan(stack: PulumiStack, entry: Resource, state: StateIndex | None) -> str:
+    from talos_stacks.topology.platforms import PLATFORMS  # slow to import, like the modules that delete orphans
+
+    resource = StateResource.of(entry)
+    for kind in PLATFORMS.values():
+        if kind.provider and resource.package == kind.provider.package:
+            module = import_module(f".{kind.module_name}_orphans", __package__)
+            if outcome := module.delete_orphan(stack, entry, state):
+                return str(outcome)
+    return (
+        "it may exist without being in the state; if the next update reports that it already exists, check that the"
+        " interrupted update created it, because one that was there before may have data. Only if it did,"
+        f" delete this {resource.kind} on the platform and run the update again"
+    )

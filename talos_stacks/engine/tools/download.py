@@ -1,0 +1,163 @@
+"""Download an official release, verify its checksum, and unpack its programs into the user's cache."""
+
+import hashlib
+import os
+import shutil
+import tarfile
+import time
+import zipfile
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path, PurePosixPath
+from typing import IO
+
+from talos_stacks.engine.locks import hold
+from talos_stacks.engine.tools.build import ToolError
+from talos_stacks.engine.tools.checksums import (
+    RECEIPT,
+    RECORD,
+    known_checksums,
+    origin,
+    record_or_warn,
+    require_agreement,
+)
+from talos_stacks.engine.tools.release import GITHUB, Release, format_checksums, parse_checksums
+from talos_stacks.engine.tools.settings import DOWNLOADS_VARIABLE, is_mirror
+from talos_stacks.engine.tools.transfer import UnavailableError, read_chunks
+
+_MIB = 1024 * 1024
+_PROGRESS_INTERVAL = 5.0  # seconds
+_FIX = f"nothing was installed. Check your proxy and the mirror in {DOWNLOADS_VARIABLE}, or set it to off"
+
+
+@dataclass(frozen=True)
+class DownloadPlan:
+    """One archive to download."""
+
+    release: Release
+    version: str
+    archive: str
+    """The archive's file name."""
+    pins: Mapping[str, str]
+    """The SHA-256 of the archives that talos-stacks pins."""
+    host: str
+    """The URL of GitHub or of a mirror."""
+    timeout: float
+    """How many seconds the server may stall."""
+    program: Path
+    """The path of the required program. Its folder receives the release's other programs too."""
+    is_usable: Callable[[Path], bool]
+    """Returns whether a copy of the program runs on this machine and has an accepted version."""
+
+
+def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
+    """Install a release. Its folder appears atomically, even if several processes need it at the same time.
+
+    Raises UnavailableError if a build may take its place, and ToolError if the download is not what was released.
+    """
+    folder, parent = plan.program.parent, plan.program.parent.parent
+    parent.mkdir(parents=True, exist_ok=True)
+    with hold(parent / ".lock", lambda: report(f"==> waiting: another process is downloading {parent.name}")):
+        if plan.is_usable(plan.program):
+            return
+        staging = parent / ".partial"
+        shutil.rmtree(staging, ignore_errors=True)  # left by a killed process
+        unpacked = staging / folder.name
+        unpacked.mkdir(parents=True)
+        try:
+            checksums = _fetch_verified(plan, staging / plan.archive, report)
+            (unpacked / RECEIPT).write_text(format_checksums(checksums))
+            _unpack(staging / plan.archive, plan.release.programs, unpacked)
+            if not plan.is_usable(unpacked / plan.program.name):
+                raise UnavailableError(f"{plan.archive} has no {plan.program.name} that runs on this machine")
+            if folder.exists():  # damaged, or from another platform
+                folder.rename(staging / "replaced")
+            unpacked.rename(folder)
+        finally:
+            shutil.rmtree(staging, ignore_errors=True)
+    report(f"==> {plan.program}")
+
+
+def published_checksums(release: Release, version: str, host: str, timeout: float) -> dict[str, str]:
+    """Return the SHA-256 of each platform's archive from the release's checksum file. Raises UnavailableError."""
+    url = release.url(host, version, release.checksums_name)
+    listed = parse_checksums(b"".join(read_chunks(url, timeout=timeout, limit=_MIB)).decode(errors="replace"))
+    return {name: listed[name] for name in release.archives(version).values() if name in listed}
+
+
+def record_published(published: Mapping[str, str], pins: Mapping[str, str], report: Callable[[str], None]) -> None:
+    """Record the checksums of a maker's release. Raises ToolError if one has changed since it was recorded."""
+    require_agreement(published, pins, "the release", "nothing was installed. Ask its maker why it has changed")
+    record_or_warn(published, pins, report)
+
+
+def _fetch_verified(plan: DownloadPlan, path: Path, report: Callable[[str], None]) -> dict[str, str]:
+    """Save the archive at ``path``, and return the release's checksums. Raises ToolError for a wrong or unknown one."""
+    known, source = known_checksums(plan.pins), origin(plan.archive, plan.pins)
+    checksums = {name: known[name] for name in plan.release.archives(plan.version).values() if name in known}
+    is_new = plan.archive not in checksums
+    if is_new and is_mirror(plan.host):
+        url = plan.release.url(GITHUB, plan.version, plan.release.checksums_name)
+        raise ToolError(
+            f"{plan.archive} was not downloaded from the mirror in {DOWNLOADS_VARIABLE}, because no checksum is known"
+            f" for it; append the maker's checksums from {url} to {RECORD} in the project, and commit that file"
+        )
+    report(f"==> downloading {plan.archive}, once")
+    if is_new:
+        checksums = published_checksums(plan.release, plan.version, plan.host, plan.timeout)
+        source = plan.release.checksums_name.format(version=plan.version)
+    if plan.archive not in checksums:
+        raise ToolError(f"{source} has no checksum for {plan.archive}; {_FIX}")
+    actual = save(plan.release.url(plan.host, plan.version, plan.archive), path, plan.timeout, report)
+    require_checksum(plan.archive, actual, checksums[plan.archive], source)
+    record_published(checksums, plan.pins, report)
+    return checksums
+
+
+def save(url: str, path: Path, timeout: float, report: Callable[[str], None]) -> str:
+    """Download a file, and return its SHA-256. Raises UnavailableError."""
+    digest, reported = hashlib.sha256(), time.monotonic()
+    with path.open("wb") as file:
+        for chunk in read_chunks(url, timeout=timeout, limit=1024 * _MIB):
+            file.write(chunk)
+            digest.update(chunk)
+            if time.monotonic() - reported > _PROGRESS_INTERVAL:
+                report(f"  {file.tell() // _MIB:5} MiB")
+                reported = time.monotonic()
+    return digest.hexdigest()
+
+
+def require_checksum(archive: str, actual: str, expected: str, source: str) -> None:
+    """Raise ToolError if an archive's SHA-256 is not the one that ``source`` has for it."""
+    if actual != expected:
+        raise ToolError(
+            f"{archive} has the wrong checksum: its SHA-256 is {actual}, but {source} expects {expected}; {_FIX}"
+        )
+
+
+def _unpack(archive: Path, patterns: tuple[str, ...], folder: Path) -> None:
+    """Copy the matching files from an archive's top folder. The archive decides no path, link or permission."""
+    try:
+        for name, content in _regular_files(archive):
+            parts = PurePosixPath(name).parts
+            if len(parts) == 2 and any(fnmatchcase(parts[1], pattern) for pattern in patterns):
+                with (folder / parts[1]).open("wb") as file:
+                    shutil.copyfileobj(content, file)
+                    file.flush()
+                    os.fsync(file.fileno())
+                (folder / parts[1]).chmod(0o755)
+    except (tarfile.TarError, zipfile.BadZipFile, zlib.error, EOFError):
+        raise ToolError(f"{archive.name} is not a valid archive; check the mirror in {DOWNLOADS_VARIABLE}") from None
+
+
+def _regular_files(archive: Path) -> Iterator[tuple[str, IO[bytes]]]:
+    if archive.suffix == ".zip":
+        with zipfile.ZipFile(archive) as zipped:
+            yield from ((entry.filename, zipped.open(entry)) for entry in zipped.infolist() if not entry.is_dir())
+        return
+    with tarfile.open(archive, "r|gz") as tar:
+        for member in tar:
+            if member.isfile() and (content := tar.extractfile(member)):
+                yield member.name, content

@@ -1,0 +1,165 @@
+"""Health gates that span several nodes: the whole cluster, or the control planes that have joined etcd."""
+
+from collections.abc import Sequence
+
+from talos_stacks.clients.talos.credentials import Credentials
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.conditions import (
+    WORKER,
+    Condition,
+    Unmet,
+    control_plane,
+    control_plane_checks,
+    first_unmet,
+)
+from talos_stacks.lifecycle.health.members import EtcdCluster, MemberState, Reason, describe_unknown_member
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until, wait
+from talos_stacks.lifecycle.health.pull_retry import retrying_pulls
+
+
+async def wait_for_healthy_cluster(
+    control_planes: Sequence[Addressable],
+    workers: Sequence[Addressable],
+    credentials: Credentials,
+    *,
+    wait_options: WaitOptions,
+    leaving: Sequence[Addressable] = (),
+) -> None:
+    """Wait until all nodes are healthy, then until the etcd members are exactly the control planes and all vote.
+
+    Nodes in ``leaving`` may still be members. Raises CredentialsError, or one NotReady that names every unready node.
+    """
+    checks = [*control_plane_checks(control_planes), *((worker, WORKER) for worker in workers)]
+    retrying = [(node, retrying_pulls(conditions, wait_options)) for node, conditions in checks]
+    await wait(retrying, credentials, wait_options=wait_options)
+    await wait(
+        [(control_planes[0], [_members_are((*control_planes, *leaving))])], credentials, wait_options=wait_options
+    )
+
+
+async def wait_for_other_control_planes(
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
+    credentials: Credentials,
+    *,
+    wait_options: WaitOptions,
+    leaving: Sequence[Addressable] = (),
+) -> None:
+    """Wait until every other control plane that is an etcd member is healthy. Raises NotReady.
+
+    A member that is neither a control plane of the stack nor in ``leaving`` blocks, because it counts toward quorum.
+    """
+    async with wait_options.client_pool(credentials) as client_pool:
+        others, cluster = await _other_members(machine, control_planes, leaving, client_pool, wait_options)
+        settled = all(map(_is_healthy_voter, cluster.members)) and not any(cluster.member_list_problems())
+        if settled and not any(await all_of(first_unmet(client_pool, node, control_plane()) for node in others)):
+            return  # the lists agree, so there is no need to ask every member about every other
+        await wait(control_plane_checks(others), credentials, wait_options=wait_options.with_pool(client_pool))
+
+
+async def wait_to_join(
+    machine: Addressable, control_planes: Sequence[Addressable], credentials: Credentials, *, wait_options: WaitOptions
+) -> None:
+    """Wait until every etcd member is up and voting, so that another may join. Raises NotReady.
+
+    A joining member raises the quorum before it can vote, and etcd accepts only one learner at a time.
+    """
+
+    async def probe(client_pool: ClientPool) -> Unmet | None:
+        cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
+        others = [member for member in cluster.members if member.name != machine.name]
+        reasons = [
+            *cluster.member_list_problems(),
+            *(_join_blocker(member, cluster) for member in others if not _is_healthy_voter(member)),
+        ]
+        return _unmet("all etcd members to be up and voting before another joins", reasons)
+
+    async with wait_options.client_pool(credentials) as client_pool:
+        await poll_until(machine, lambda: probe(client_pool), wait_options)
+
+
+def _is_healthy_voter(member: MemberState) -> bool:
+    return member.up is True and not member.info.is_learner
+
+
+def _join_blocker(member: MemberState, cluster: EtcdCluster) -> Reason:
+    if member.view and not member.view.in_file and not member.view.has_talos:
+        return describe_unknown_member(member, cluster)
+    if member.up is True:
+        return Reason(f"{member.name} is still a learner", "wait until it is promoted")
+    detail = f": {member.view.problem}" if member.view and member.view.problem else ""
+    hint = "bring the node back"
+    if member.view and member.view.responds:
+        hint = member.view.hint or hint
+    else:
+        hint += f", or, if it is permanently lost, {_describe_removal(member, cluster)}"
+    return Reason(f"{member.name} is not up{detail}", hint)
+
+
+def _describe_removal(member: MemberState, cluster: EtcdCluster) -> str:
+    """Say how to remove a member. Only kubeadm machines have etcdctl."""
+    for view in cluster.control_planes:
+        if view.up and view.has_talos:
+            return f"run `talosctl -n {view.address} etcd remove-member {member.id}`"
+    return f"run `etcdctl member remove {member.id}` on another member"
+
+
+async def wait_for_member(
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
+    credentials: Credentials,
+    *,
+    wait_options: WaitOptions,
+    leaving: Sequence[Addressable] = (),
+) -> None:
+    """Wait until a control plane is healthy and every remaining member lists it as a voter. Raises NotReady."""
+    async with wait_options.client_pool(credentials) as client_pool:
+        others, cluster = await _other_members(machine, control_planes, leaving, client_pool, wait_options)
+        await etcd.reject_removed_members(client_pool, [machine], cluster.views)
+    await wait([(machine, retrying_pulls(control_plane(others), wait_options))], credentials, wait_options=wait_options)
+
+
+async def _other_members(
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
+    leaving: Sequence[Addressable],
+    client_pool: ClientPool,
+    wait_options: WaitOptions,
+) -> tuple[list[Addressable], EtcdCluster]:
+    """Return the other control planes that are etcd members, and etcd as it was observed."""
+    others = [node for node in control_planes if node.name != machine.name]
+
+    async def probe() -> EtcdCluster | Unmet:
+        cluster = EtcdCluster.of(await etcd.views(client_pool, (*control_planes, *leaving)))
+        reasons = (
+            [describe_unknown_member(member, cluster) for member in cluster.unknown_members]
+            if cluster.members
+            else [*cluster.doubts()]
+        )
+        return _unmet("the etcd members to be control planes of the stack", reasons) or cluster
+
+    if not others:
+        return [], EtcdCluster.of(())
+    cluster = await poll_until(others[0], probe, wait_options)
+    joined = {member.view.address for member in cluster.members if member.view and member.view.has_talos}
+    return [node for node in others if str(node.address) in joined], cluster
+
+
+def _unmet(waiting_for: str, reasons: Sequence[Reason]) -> Unmet | None:
+    if not reasons:
+        return None
+    hints = dict.fromkeys(reason.hint for reason in reasons if reason.hint)
+    return Unmet("; ".join(reason.message for reason in reasons), "; ".join(hints), waiting_for)
+
+
+def _members_are(control_planes: Sequence[Addressable]) -> Condition:
+    """Return the condition that the etcd members are exactly these control planes, and that all of them vote."""
+    name = "the etcd members to be the control planes"
+
+    async def probe(client_pool: ClientPool, _: Addressable) -> Unmet | None:
+        cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
+        missing = [Reason(f"{view.name} is not a voter: {view.problem}", view.hint) for view in cluster.not_voting]
+        return _unmet(name, [*cluster.doubts()] or missing)
+
+    return Condition(name, probe)

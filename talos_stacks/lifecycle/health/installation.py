@@ -1,0 +1,102 @@
+"""Observe a node's first installation, and name the ways in which it fails.
+
+With machine.install, a failed installer reboots the machine. It returns to maintenance mode, or halts if the disk was
+already partitioned. With an UnattendedInstallConfig, Talos keeps the config and retries forever.
+"""
+
+import re
+from dataclasses import replace
+
+from talos_stacks.clients.talos import hardware
+from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos.errors import Code, TalosError
+from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as InstallStatus
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.lifecycle.health.pulling import INSTALLER, FailedPull, logged_error
+from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.health.unmet import Unmet
+
+GUIDE = "docs/reference/errors.md#a-failed-installation"
+SILENT_HINT = f"check its console: the machine halts if the installer failed after partitioning the disk ({GUIDE})"
+LEAVES_MAINTENANCE = 10.0
+"""Seconds for which a machine may still answer in maintenance mode after it has accepted a config."""
+DISK_DISCOVERY = 15.0
+"""Seconds to wait for a disk that no selector matches yet."""
+_STATUSES = "UnattendedInstallStatuses.runtime"
+_PULL = re.compile(r'\bpulling "([^"]+)"')
+"""The line with which an installation begins its pull (Talos: internal/pkg/install/install.go)."""
+_PULL_ERROR = re.compile(r"error\(s\) occurred:\s*(?:failed to pull image|timeout)")
+
+
+def back_in_maintenance(name: str) -> Unmet:
+    """Describe a node that was configured, but is in maintenance mode."""
+    return Unmet(
+        "the node is in maintenance mode again: its installation failed, or it was reset",
+        f"the cause is only on its console; fix it ({GUIDE}); {reconfigure_hint(name)}",
+        final_after=LEAVES_MAINTENANCE,
+    )
+
+
+async def unfinished_installation(client: Client) -> Unmet | None:
+    """Return why a configured node does not run from its disk yet. Raises TalosError."""
+    stage = (await client.machine_status()).stage
+    if stage is Stage.RUNNING:
+        return None
+    if unmet := await unattended_installation(client):
+        if failure := await failed_installer_pull(client):
+            return failure
+        is_outdated = unmet.final and (_PULL_ERROR.search(unmet.seen) or await _has_newer_config(client))
+        return replace(unmet, final=False) if is_outdated else unmet
+    if stage is Stage.BOOTING and (await hardware.read_system_disk(client) or not await hardware.read_disks(client)):
+        return None
+    if stage is Stage.INSTALLING and (failure := await failed_installer_pull(client)):
+        return failure
+    return Unmet(f"the machine stage is {stage.name.lower()}", f"see `talosctl -n {client.address} dmesg`")
+
+
+async def failed_installer_pull(client: Client) -> FailedPull | None:
+    """Return the failed pull of the installer that the node's config still names. Raises TalosError."""
+    *earlier, log = _PULL.split(await client.dmesg())
+    error = logged_error(log, earlier[-1]) if earlier else ""
+    if error and earlier[-1] in await client.machine_configuration():
+        return FailedPull.of(client.address, INSTALLER, earlier[-1], error)
+    return None
+
+
+async def unattended_installation(client: Client) -> Unmet | None:
+    """Return the state of an UnattendedInstallConfig that has not finished. Raises TalosError."""
+    try:
+        listed = await hardware.read_specs(client, "runtime", _STATUSES, InstallStatus)
+    except TalosError as error:
+        if error.code is Code.PERMISSION_DENIED:  # the answer for an unknown type, before Talos 1.14
+            return None
+        raise
+    status = next(iter(listed.values()), None)
+    if status is None or status.phase == InstallStatus.INSTALLED:
+        return None
+    hint = f"see `talosctl -n {client.address} dmesg`"
+    if status.error:
+        hint += f"; fix the cause or correct installDisk, and run `up` again ({GUIDE})"
+        unmet = Unmet(f"the installation failed: {status.error}", hint)
+        return (
+            replace(unmet, final=True) if status.phase == status.FAILED else replace(unmet, final_after=DISK_DISCOVERY)
+        )
+    return Unmet("the installation has not finished", hint)
+
+
+async def _has_newer_config(client: Client) -> bool:
+    """Return whether the config has changed since the last attempt, whose error stays until Talos retries."""
+    config = (await client.resources("config", "MachineConfigs.config.talos.dev")).get("v1alpha1")
+    statuses = (await client.resources("runtime", f"{_STATUSES}.talos.dev")).values()
+    return config is not None and any(config.changed > status.changed for status in statuses)
+
+
+async def boot_obstacle(client: Client) -> Unmet | None:
+    """Return the installation or the system volume that keeps a node from booting. Raises TalosError."""
+    if unmet := await unattended_installation(client):
+        return unmet
+    for name, status in (await hardware.read_volumes(client)).items():
+        if name.isupper() and status.phase == status.FAILED:  # the boot does not wait for user volumes
+            hint = f"see `talosctl -n {client.address} get volumestatus`"
+            return Unmet(f"volume {name} {hardware.describe_volume(status)}", hint)
+    return None

@@ -1,0 +1,131 @@
+"""Compare what a node reports with the files. `status` prints the result, and an update takes its steps from it."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+
+from talos_stacks.clients.kubernetes import Node as KubernetesNode
+from talos_stacks.clients.talos.kubernetes_images import images
+from talos_stacks.lifecycle.health.try_mode import trial_end
+from talos_stacks.lifecycle.inspection.node_marks import MarkChanges, marks_in
+from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.updates.found_work import with_config, with_talos
+from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
+from talos_stacks.machinery.releases.compatibility import is_kubernetes_step
+from talos_stacks.machinery.releases.versions import image_version, parse_tag
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.difference import ImageChange, InstalledTalos, TalosUpgrade, image_changes
+from talos_stacks.state.pending import PendingChanges
+from talos_stacks.topology import Node
+
+_DOWNGRADE = "or downgrade the node with `talos-stacks up --refresh`"
+
+
+@dataclass(frozen=True)
+class NodeComparison:
+    """One observation of a node. What was not read is empty, and is no evidence of a difference."""
+
+    pending: PendingChanges
+    node: Node
+    talos: InstalledTalos | None
+    active: str = field(repr=False)
+    persistent: str = field(repr=False)
+    found: KubernetesNode | None
+
+    def actions(self) -> Iterator[str]:
+        """Yield what `up` does about the node's versions, labels and taints."""
+        if self.obstacle and not self.node.hold:
+            return
+        if upgrade := self._upgrade:
+            is_same_version = upgrade.old.version == upgrade.new.version
+            yield (
+                f"install schematic {upgrade.new.schematic[:8]}"
+                if is_same_version
+                else f"install {upgrade.new.version}"
+            )
+        if self._image_changes:
+            yield f"change Kubernetes to {self.pending.topology.versions.kubernetes}"
+        yield from self._mark_actions
+
+    @property
+    def is_drift(self) -> bool:
+        """Whether the node needs a step that the state does not show. The usual answer renders no config."""
+        return self._has_other_talos or self._has_other_images or bool(self._mark_actions)
+
+    @cached_property
+    def obstacle(self) -> str:
+        """Why `up` stops. A newer version may have converted its data, so only the user can ask for a downgrade."""
+        name, topology = self.node.name, self.pending.topology
+        if self._has_other_talos and (upgrade := self._upgrade):
+            stored = self.pending.state.releases[name].version
+            if _is_older(upgrade.new.version, upgrade.old.version) and not _is_older(upgrade.new.version, stored):
+                key = ".".join(map(str, topology.place_of_talos(self.node)))
+                return (
+                    f"{name}: was upgraded to Talos {upgrade.old.version} outside Pulumi, and {key} is"
+                    f" {upgrade.new.version}; set it to {upgrade.old.version}, give the node `hold: true`, {_DOWNGRADE}"
+                )
+        for change in self._image_changes:
+            running, desired = image_version(change.old), image_version(change.new)
+            if not (running and desired):
+                continue
+            fix = f"set versions.kubernetes to {running}"
+            if not is_kubernetes_step(running, desired):
+                return f"{name}: runs Kubernetes {running}, which `up` cannot change to {desired}; {fix}"
+            if desired < running and self._stored_images.get(change.component, change.old) != change.old:
+                return f"{name}: was upgraded to Kubernetes {running} outside Pulumi; {fix}, {_DOWNGRADE}"
+        return ""
+
+    def record_in(self, state: DeployedState) -> DeployedState:
+        """Return a state that has the node's drift, so that undoing it is an ordinary change."""
+        name = self.node.name
+        if self.talos and self._has_other_talos:
+            state = with_talos(state, name, self.talos)
+        text = state.nodes[name].text
+        if self._has_other_images:
+            text = with_kubernetes_images(text, self._images)
+        if self._mark_actions:  # The gate after a config sets them.
+            text = MARK + text.removeprefix(MARK)
+        return with_config(state, name, text) if self._has_other_images or self._mark_actions else state
+
+    @cached_property
+    def _upgrade(self) -> TalosUpgrade | None:
+        return self.pending.talos_upgrade(self.node, self.talos) if self.talos else None
+
+    @property
+    def _has_other_talos(self) -> bool:
+        stored = self.pending.state.releases.get(self.node.name)
+        return bool(self._upgrade and TalosUpgrade.between(self.talos, stored))
+
+    @property
+    def _stored_images(self) -> Mapping[str, str]:
+        return self.pending.state.kubernetes_images_of(self.node.name)
+
+    @cached_property
+    def _images(self) -> Mapping[str, str]:
+        """Only a config in another format than the provider's needs the slow parser."""
+        is_applied = self.active == self.pending.state.configurations.get(self.node.name)
+        return kubernetes_images(self.active) if is_applied or not self.active else images(self.active)
+
+    @cached_property
+    def _image_changes(self) -> Sequence[ImageChange]:
+        if not self.active or self.pending.config_of(self.node) in ("", self.active):
+            return []
+        return self.pending.kubernetes_changes(self.node, self._images)
+
+    @property
+    def _has_other_images(self) -> bool:
+        return bool(image_changes(self._stored_images, self._images) and self._image_changes)
+
+    @cached_property
+    def _mark_actions(self) -> Sequence[str]:
+        """The marks of a tried or a staged config are not due yet."""
+        if self.found is None or self.found.is_foreign or not self.active or trial_end(self.active):
+            return []
+        if self.persistent not in ("", self.active) and marks_in(self.persistent) != marks_in(self.active):
+            return []
+        return MarkChanges.of(self.pending.topology, self.node, self.active, self.found).actions
+
+
+def _is_older(version: str, other: str) -> bool:
+    left, right = parse_tag(version), parse_tag(other)
+    return left is not None and right is not None and left < right

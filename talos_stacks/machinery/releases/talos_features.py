@@ -1,0 +1,129 @@
+"""Named differences between Talos versions. Other modules ask these predicates, and never compare with a version.
+
+Covers Talos 1.10 to 1.14. A predicate takes a contract, a version or a release. The simulator has its own table.
+"""
+
+from dataclasses import dataclass
+
+from talos_stacks.machinery.releases.versions import Contract, Release, Version
+
+
+@dataclass(frozen=True)
+class Since:
+    """A predicate that holds from Talos 1.``minor``.``patch`` on."""
+
+    minor: int
+    patch: int = 0
+
+    def __call__(self, talos: Contract | Version | Release) -> bool:
+        """Return whether a version has the feature. A contract stands for its newest patch release."""
+        if isinstance(talos, Contract):
+            return talos >= self.contract
+        release = (talos.major, talos.minor, talos.patch) if isinstance(talos, Version) else talos
+        return release >= (1, self.minor, self.patch)
+
+    @property
+    def contract(self) -> Contract:
+        """The first minor version with the feature."""
+        return Contract(1, self.minor)
+
+    @property
+    def release(self) -> Version:
+        """The first release with the feature."""
+        return Version(1, self.minor, self.patch)
+
+
+# The format of a generated config. These take the cluster's contract.
+uses_rsa_service_account_key = Since(7)
+can_generate = Since(8)
+"""The port of Talos's library can generate configs for the contract."""
+uses_hostname_document = Since(12)
+"""The config has several documents, and the hostname is in its own."""
+uses_uki_cmdline = Since(12)
+"""``grubUseUKICmdline`` exists and is generated, and excludes ``extraKernelArgs``."""
+omits_empty_network = Since(13)
+uses_documents = Since(14)
+"""Most settings are documents rather than fields of ``machine`` or ``cluster``. From this release on, they can be."""
+
+# What a node does.
+adds_endpoint_san = Since(12)
+"""Talos adds the endpoint's host to the API server certificate."""
+always_uses_rbac = Since(12)
+ignores_pod_security_policy = Since(12)
+has_resolver_document = Since(12)
+has_vip_documents = Since(12)
+"""An interface can have more than one VIP."""
+has_lifecycle_service = Since(13)
+has_manifest_inventory = Since(13)
+"""Talos records which Kubernetes objects it created."""
+applies_dhcp_search_domains = Since(14)
+encrypts_in_steps = Since(14)
+"""An API server can read Secrets with a key before it writes with it."""
+enrolls_secure_boot_keys = Since(14)
+"""A disk image enrolls its Secure Boot keys in empty firmware."""
+keeps_empty_search_domains = Since(14, 1)
+"""An empty list in a ResolverConfig clears the search domains. Source: github.com/siderolabs/talos/issues/14263."""
+lacks_kubelet_plugin_folder = Since(14)
+lacks_official_installer = Since(14)
+"""The installer is published only through the Image Factory."""
+manages_etcd_feature_gates = Since(14)
+"""Talos sets feature gates instead of etcd's experimental flags, and manages further flags such as the TLS version."""
+never_reboots_to_apply = Since(14)
+reads_newer_toml = Since(14)
+"""The TOML parser for containerd's config may accept TOML 1.1."""
+registers_worker_taints = Since(14)
+"""A worker registers with the taints in its config."""
+restarts_containerd_for_credentials = Since(14)
+"""Source: controllers/cri/service.go."""
+sets_node_cidr_masks = Since(14)
+"""kube-controller-manager gets the node CIDR mask size of each IP family, whatever the contract."""
+
+# How a release decodes and merges YAML.
+accepts_bare_zero_duration = Since(13)
+accepts_argument_lists = Since(13, 6)
+"""A value in ``extraArgs`` can be a list."""
+merges_addresses = Since(14)
+merges_sequentially = Since(14)
+"""A patch's documents are merged one at a time, and deleting an absent document is a no-op."""
+rejects_merge_keys = Since(14)
+"""``<<`` does not merge into a map of strings."""
+rejects_null_items = Since(14)
+"""Lists and maps of structs cannot contain null."""
+rejects_unquoted_dates = Since(14)
+
+# How a release validates a config.
+checks_kubernetes_version = Since(12)
+checks_host_dns_forwarding = Since(13)
+has_alias_patterns = Since(13)
+has_verifier_and_meta_roles = Since(13)
+has_vrf_master_field = Since(13)
+warns_about_image_patterns = Since(13, 4)
+checks_only_pem_encoding = Since(14)
+"""Talos does not parse a registry's client certificate and key."""
+checks_resolvers = Since(14)
+has_firmware_version_field = Since(14)
+has_movable_volumes = Since(14)
+has_veth_field = Since(14)
+warns_about_pattern_registries = Since(14)
+
+LAST_V1ALPHA1_CONTRACT = Contract(1, uses_documents.minor - 1)
+"""The newest contract whose settings are fields of ``machine`` and ``cluster``."""
+FAST_SECRETS_CONTRACT = Contract(1, uses_rsa_service_account_key.minor - 1)
+"""The newest contract whose service account key is not RSA, which takes seconds to generate."""
+SAFE_LEARNERS = Version(1, 10, 9)
+"""The first Talos 1.10 release whose etcd never loses a learner's promotion."""
+
+
+def can_lose_learner_promotion(talos: Version) -> bool:
+    """Return whether a supported release has an etcd that can lose a learner's promotion."""
+    return talos.contract == SAFE_LEARNERS.contract and talos < SAFE_LEARNERS
+
+
+def allows_aliased_text(release: Release) -> bool:
+    """Return whether a release accepts an alias for a value decoded from text, such as an address or expression."""
+    return release[:2] != (1, 13)
+
+
+def allows_only_auto_off(release: Release) -> bool:
+    """Return whether a release accepts a HostnameConfig with only ``auto: off``. Others treat it as empty."""
+    return release >= (1, 13, 3) or (1, 12, 9) <= release < (1, 13, 0)

@@ -1,0 +1,113 @@
+"""The validation that `talos-stacks check` and the Pulumi program share. It needs no state and no network."""
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from talos_stacks.findings import Finding
+from talos_stacks.lifecycle.snapshots.settings import check_recipients
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
+from talos_stacks.migration.restricted_secrets import credential_warnings
+from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
+from talos_stacks.project.key_readers import reads_data_key
+from talos_stacks.topology import Topology, TopologyError, load, stackfile
+from talos_stacks.topology.claims import duplicate_claims, duplicate_foundation_claims
+from talos_stacks.topology.loader import cluster_keys
+from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
+from talos_stacks.topology.platforms.scaleway.foundation import Foundation, load_foundation
+from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
+
+T = TypeVar("T", Topology, Foundation)
+
+
+@dataclass(frozen=True)
+class Validation:
+    """The findings about a stack, and what could be read despite them."""
+
+    plan: Plan | None
+    """None if the topology is invalid. With errors, it may lack the patches of some nodes."""
+    errors: tuple[Finding, ...]
+    warnings: tuple[Finding, ...] = ()
+    secrets_source: SecretsSource | None = None
+
+
+def validate_stack(
+    raw_cluster: object,
+    project: Path,
+    secrets: Mapping[str, str | None],
+    *,
+    stack: str = "",
+    unknown: UnknownValues = ALL_KNOWN,
+) -> Validation:
+    """Validate a stack file's ``cluster`` value, its patches and the other files that it names in ``project``.
+
+    ``secrets`` holds the stack's secrets by key. A value is None if it is set but unreadable without the passphrase.
+    ``stack`` is the stack's name, which selects its own patches.
+    """
+    certain, doubtful = _misplaced_in_data(raw_cluster, project)
+    try:
+        plan, errors = (
+            make_plan(raw_cluster, patches=project / "patches", stack=stack, unknown=unknown),
+            list[Finding](),
+        )
+    except PlanError as error:
+        if error.plan is None:
+            return Validation(None, with_misplaced([*certain, *doubtful], error.findings))
+        plan, errors = error.plan, list(error.findings)
+    topology = plan.topology
+    warnings = [*topology.warnings, *plan.warned, *(key.finding for key in doubtful)]
+    if source := secrets_source(topology, project, secrets):
+        errors += source.errors
+        warnings += source.warnings
+    errors += (*check_recipients(topology), *preflight_errors(topology, project))
+    warnings += credential_warnings(plan)
+    warnings += missing_argument_warnings(plan, project)
+    return Validation(plan, with_misplaced(certain, errors), tuple(warnings), source)
+
+
+def find_conflicts(topology: Topology, project: Path) -> Iterator[Finding]:
+    """Report what a stack of the project shares with its other stacks. Those with an invalid file are left out."""
+
+    def clusters(name: str) -> list[Topology]:
+        return [load(cluster.values, stack=name) for cluster in stackfile.read_clusters(name, project)]
+
+    for _, other in _of_other_stacks(topology.name, topology.stack, project, clusters):
+        yield from topology.unknown.certain(duplicate_claims(topology, other))
+
+
+def find_foundation_conflicts(foundation: Foundation, stack: str, project: Path) -> Iterator[Finding]:
+    """Report what the foundation of a stack shares with those of the project's other stacks."""
+
+    def foundations(name: str) -> list[Foundation]:
+        raw = stackfile.read(name, project).config.get("foundation")
+        return [load_foundation(raw)] if raw else []
+
+    for name, other in _of_other_stacks(foundation.name, stack, project, foundations):
+        yield from duplicate_foundation_claims(foundation, other, f"{stack} and {name}")
+
+
+def _of_other_stacks(own_name: str, stack: str, project: Path, read: Callable[[str], list[T]]) -> list[tuple[str, T]]:
+    """Return the clusters or foundations of the other stacks, each with its stack.
+
+    There are none unless the stack's own file defines ``own_name``, because a program may take it from any file.
+    """
+    parts: list[tuple[str, T]] = []
+    for name in stackfile.names(project):
+        with suppress(stackfile.StackFileError, TopologyError):
+            parts += ((name, part) for part in read(name))
+    is_defined = any((name, part.name) == (stack, own_name) for name, part in parts)
+    return [(name, part) for name, part in parts if is_defined and name != stack]
+
+
+def _misplaced_in_data(raw_cluster: object, project: Path) -> tuple[list[Misplaced], list[Misplaced]]:
+    """Return the stack file keys in ``data`` that no template reads: the errors, and those that may be intended.
+
+    A plain word with a text or a number, such as ``zone: a``, may be a note or a value for a later patch.
+    """
+    found = find_misplaced(raw_cluster, cluster_keys(raw_cluster))
+    unread = [key for key in found if key.in_data and not reads_data_key(project, str(key.path[-1]))]
+    doubtful = [key for key in unread if str(key.path[-1]).islower() and type(key.value) in (str, int)]
+    return [key for key in unread if key not in doubtful], doubtful

@@ -1,0 +1,20 @@
+"""The model of the Pulumi state, for the program and the commands. No other code reads the entries of a state.
+
+The same format appears in ``pulumi stack export`` and in the state that Pulumi passes to a state migration.
+"""
+
+from talos_stacks.state.cluster import MIGRATED, DeployedCluster
+from talos_stacks.state.deprecated import (
+    MEMBERSHIP_TYPE,
+    creation_error,
+    is_part_of_node,
+    machines_by_node,
+    of_type,
+    provider_inputs,
+    resource_kind,
+    resource_name,
+    update_error,
+)
+from talos_stacks.state.index import StateIndex
+from talos_stacks.state.resource import Resource, StateResource, urn_name, urn_type
+from talos_stacks.state.secrets import SIGNATURE_KEY, is_secret, reveal

@@ -1,0 +1,28 @@
+"""What the state says about a program that the user has written."""
+
+from talos_stacks.core import tokens
+from talos_stacks.state.index import StateIndex
+from talos_stacks.state.resource import StateResource
+
+
+def lacks_cluster(state: StateIndex) -> bool:
+    """Return whether the state has none of the components that upgrade, drain and gate nodes."""
+    return not (state.recorded(tokens.CLUSTER) or state.recorded(tokens.BRING_UP))
+
+
+def cluster_urns(state: StateIndex) -> set[str]:
+    """Return the URNs of the Cluster, of its descendants, and of the secrets that the program has passed to it."""
+    return {item.urn for item in state.cluster if item.is_within(tokens.CLUSTER) or state.recorded(tokens.CLUSTER)}
+
+
+def machine_owners(state: StateIndex) -> dict[str, str]:
+    """Return the name of the node for the URN of each machine that the program has created itself."""
+    memberships = (item for item in state if item.type == tokens.MEMBERSHIP)
+    return {urn: item.name for item in memberships if (urn := item.input("machineUrn"))}
+
+
+def destroyed_machines(state: StateIndex) -> dict[str, StateResource]:
+    """Return, by node, the program's own machines that a destroy deletes."""
+    owners = machine_owners(state)
+    deleted = (item for item in state if not (item.is_retained or item.is_external or item.is_protected))
+    return {owners[item.urn]: item for item in deleted if item.urn in owners and item.exists}

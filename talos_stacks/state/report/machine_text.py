@@ -1,0 +1,92 @@
+"""Describe VMs and their disks in a plan or a question."""
+
+from collections.abc import Iterator
+
+from talos_stacks.findings import join_names
+from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
+
+
+def describe_change(change: MachineChange) -> list[str]:
+    """Return a line for the VM, and one for each disk. A value that changes has an arrow."""
+    old, new = change.old, change.new
+    before, after = old or new, new or old
+    if before is None or after is None:
+        return []
+    lines = list(_describe_values(before, after))
+    for disk in change.deleted_disks:
+        if change.is_given_up:
+            lines.append(f"{_label(disk)}: given up with its data{_details(disk, before)}; it stays on {before.host}")
+        else:
+            lines.append(f"{_label(disk)}: deleted with its data{_details(disk, before)}")
+    if new:
+        kept = {} if old is None or change.is_replaced else {(disk.name, disk.slot): disk for disk in old.disks}
+        lines += [_describe_disk(kept.get((disk.name, disk.slot)), disk, new.size_unit) for disk in new.disks]
+    for disk in change.detached_disks:
+        fate = "stays as an unused disk" if disk.belongs_to_vm else "stays"
+        lines.append(f"{_label(disk)}: detached{_details(disk, before)}; its data {fate}")
+    lines += [f"not on the new VM: {device}" for device in change.lost_devices]
+    if before.unread:
+        unknown = " and may lack devices" if change.is_replaced else ""
+        lines.append(f"the old values come from the state{unknown}, because {before.unread}")
+    return lines
+
+
+def describe_deleted_disks(machine: ReportedVm) -> str:
+    """Name the disks that are deleted with a Proxmox VE VM, as the object of a sentence."""
+    names = [f"{_noun(disk)}{_details(disk, machine, with_slot=True)}" for disk in machine.deleted_disks]
+    listed = join_names(names) or "no disk"
+    if machine.unread:
+        return f"{listed}; this list comes from the state, and may lack disks, because {machine.unread}"
+    return listed
+
+
+def _describe_values(old: ReportedVm, new: ReportedVm) -> Iterator[str]:
+    if new.vm_id:
+        cores = f"{_arrow(old.cores, new.cores)} {'core' if old.cores == new.cores == 1 else 'cores'}"
+        memory = f"{_arrow(old.memory, new.memory)} MiB of memory"
+        yield f"VM {_arrow(old.vm_id, new.vm_id)} on {_arrow(old.host, new.host)}: {cores}, {memory}"
+    for key, value in new.settings.items():
+        if old.settings.get(key) != value:
+            yield f"{key}: {_arrow(old.settings.get(key), value)}"
+
+
+def _describe_disk(old: Disk | None, new: Disk, unit: str) -> str:
+    before = old or new
+    text = f"{_arrow(before.size, new.size)} {unit}"
+    if new.datastore:
+        text += f" on {_arrow(before.datastore, new.datastore)}"
+    if before.cache != new.cache:
+        text += f", cache {_arrow(before.cache, new.cache)}"
+    if old:
+        return f"{_label(new)}: {text}"
+    origin = "new" if new.name == SYSTEM_DISK else "new and empty"
+    if new.volume:
+        origin = f"the existing disk {new.volume}"
+    return f"{_label(new)}: {origin}, {text}"
+
+
+def _label(disk: Disk) -> str:
+    name = disk.name or ("unused disk" if _is_unused(disk) else "disk")
+    return f"{name} at {disk.slot}" if disk.slot else name
+
+
+def _noun(disk: Disk) -> str:
+    if disk.name == SYSTEM_DISK:
+        return f"its {SYSTEM_DISK}"
+    return disk.name or ("an unused disk" if _is_unused(disk) else "another disk")
+
+
+def _is_unused(disk: Disk) -> bool:
+    return disk.slot.startswith("unused")
+
+
+def _details(disk: Disk, machine: ReportedVm, *, with_slot: bool = False) -> str:
+    """Return what is known of a disk, in parentheses. A volume ID starts with its datastore."""
+    slot = disk.slot if with_slot else ""
+    size = f"{disk.size} {machine.size_unit}" if disk.size else ""
+    known = ", ".join(filter(None, [slot, size, disk.volume or disk.datastore]))
+    return f" ({known})" if known else ""
+
+
+def _arrow(old: object, new: object) -> str:
+    return f"{old} -> {new}" if old and old != new else str(new)

@@ -1,0 +1,51 @@
+"""Find the volume that an entry of the stack file stands for.
+
+A Scaleway node gets a new volume for /var with each new Instance. Its Pulumi name ends with a generation, as in
+``worker-ephemeral@2``, and the state has both volumes until the replacement has finished.
+"""
+
+from talos_stacks.core import tokens
+from talos_stacks.state.index import StateIndex
+from talos_stacks.state.resource import StateResource
+
+_SEPARATOR = "@"
+
+
+def volume_generations(state: StateIndex) -> dict[str, list[StateResource]]:
+    """Return the volumes by their names on the platform, oldest first."""
+    generations: dict[str, list[StateResource]] = {}
+    for volume in sorted(state.recorded("Volume").values(), key=_generation):
+        generations.setdefault(platform_name(volume), []).append(volume)
+    return generations
+
+
+def current_volumes(state: StateIndex) -> dict[str, StateResource]:
+    """Return by its name on the platform each volume that an Instance has, or else the newest one."""
+    servers = state.recorded(tokens.SCALEWAY_SERVER).values()
+    attached = {volume_id for server in servers for volume_id in server.output("additionalVolumeIds") or ()}
+    return {
+        name: next((volume for volume in volumes if volume.id in attached), volumes[-1])
+        for name, volumes in volume_generations(state).items()
+    }
+
+
+def successor_name(volume: StateResource) -> str:
+    """Return the Pulumi name of a volume's next generation."""
+    return f"{platform_name(volume)}{_SEPARATOR}{_generation(volume) + 1}"
+
+
+def is_attached(volume: StateResource, state: StateIndex) -> bool:
+    """Return whether the state says that a node's volume is attached to its VM."""
+    server = state.recorded(tokens.SCALEWAY_SERVER).get(volume.node_name)
+    if server:
+        return volume.id in (server.output("additionalVolumeIds") or ())
+    return volume.name in state.recorded("VolumeAttach")
+
+
+def platform_name(volume: StateResource) -> str:
+    """Return a volume's name without its generation."""
+    return volume.name.partition(_SEPARATOR)[0]
+
+
+def _generation(volume: StateResource) -> int:
+    return int(volume.name.partition(_SEPARATOR)[2] or 1)

@@ -1,0 +1,126 @@
+"""What `plan` writes, and when `apply` accepts it, for Pulumi's own plans and for the steps of a preview."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.engine.saved_plans.plan_origin import require_fresh
+from talos_stacks.engine.saved_plans.plans import enforcing_options, pulumi_command
+from talos_stacks.engine.stack import PulumiError
+from talos_stacks.state.report import ProgramReport
+from tests.cli.memory_pulumi import ROOT
+from tests.cli.updates import step
+from tests.state.replacement import UNFINISHED, vm
+
+FILE = Path("plan.json")
+DELETION = step("delete", tokens.OPENSTACK_SERVER, "w-2", "s2", "w-2")
+FAILURE = {"diagnostics": [{"severity": "error", "message": "no such flavor"}]}
+with_steps = pytest.mark.parametrize("pulumi", [["rotates secrets"]], indirect=True, ids=["steps"])
+
+
+@pytest.fixture(params=[[], ["rotates secrets"]], ids=["plan", "steps"])
+def pulumi(request, fake_backend):
+    Path("Pulumi.trial.yaml").write_text("config: {}")
+    Path("patches").mkdir()
+    fake_backend.report = ProgramReport(unplannable=request.param)
+    return fake_backend
+
+
+def prepare(name):
+    return pulumi_command(Path("pulumi"), [name, "--stack", "trial", str(FILE)])
+
+
+def save_plan():
+    command = prepare("plan")
+    if "--save-plan" in command.arguments:
+        FILE.write_text('{"resourcePlans": {}}')
+        command.on_success()
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"id": "other"},
+        {"inputs": {"cores": 4}},
+        {"outputs": {"cores": 4}},
+        {"initErrors": ["failed"]},
+        *({mark: True} for mark in ("delete", "pendingReplacement", "taint", "protect")),
+    ],
+    ids=lambda change: next(iter(change)),
+)
+def test_plan_holds_in_any_order_of_the_resources_but_not_after_a_change_of_one(pulumi, change):
+    pulumi.state = {"resources": [ROOT, vm(1)]}
+    save_plan()
+    pulumi.state = {"resources": [vm(1), ROOT]}
+    assert prepare("apply").arguments[0] == "up"
+    pulumi.state = {"resources": [ROOT, vm(1, **change)]}
+    with pytest.raises(PulumiError, match="stale"):
+        prepare("apply")
+    assert pulumi.changes == []
+
+
+def test_file_that_is_saved_during_the_planning_makes_the_plan_stale(pulumi):
+    pulumi.before["preview"] = [Path("__main__.py").touch]
+    save_plan()
+    with pytest.raises(PulumiError, match="__main__"):
+        prepare("apply")
+
+
+def test_only_an_erasure_that_was_shown_and_saved_is_confirmed(pulumi, capsys):
+    pulumi.preview = {"steps": [DELETION]}
+    save_plan()
+    assert "w-2" in capsys.readouterr().err
+    assert len(prepare("apply").environment[CONFIRMED_ERASURES].split()) == 1
+    FILE.write_text(json.dumps(json.loads(FILE.read_text()) | {"talosStacksErasures": []}))
+    with pytest.raises(PulumiError, match="w-2"):
+        prepare("apply")
+
+
+@with_steps
+def test_erasures_are_those_of_the_state_that_the_refresh_has_saved(pulumi, monkeypatch):
+    def store(_):
+        pulumi.state = {"resources": [UNFINISHED, DELETION["oldState"] | {"delete": True}]}
+        return ["stored"]
+
+    pulumi.state = {"resources": [UNFINISHED]}
+    save_plan()
+    monkeypatch.setattr("talos_stacks.engine.provider_credentials.credentials.store_credentials", store)
+    with pytest.raises(PulumiError, match="w-2"):
+        prepare("apply")
+
+
+def test_failed_preview_applies_nothing_and_leaves_no_earlier_plan(pulumi):
+    save_plan()
+    pulumi.preview = FAILURE
+    for command in ("apply", "plan"):
+        with pytest.raises(PulumiError, match="no such flavor"):
+            prepare(command)
+    assert not FILE.exists()
+
+
+@with_steps
+@pytest.mark.parametrize(("preview", "fact"), [(FAILURE, "no such flavor"), ({"steps": [DELETION]}, "w-2")])
+def test_update_is_held_to_the_saved_steps(pulumi, preview, fact):
+    save_plan()
+    assert enforcing_options(pulumi.stack, FILE, [], {}) == []
+    pulumi.preview = preview
+    with pytest.raises(PulumiError, match=fact):
+        enforcing_options(pulumi.stack, FILE, [], {})
+
+
+@with_steps
+def test_plan_is_compared_with_its_project_from_any_folder(pulumi, tmp_path_factory, monkeypatch):
+    save_plan()
+    file = FILE.absolute()
+    monkeypatch.chdir(tmp_path_factory.mktemp("other"))
+    require_fresh(pulumi.stack, file)
+    assert enforcing_options(pulumi.stack, file, [], {}) == []
+
+
+@pytest.mark.parametrize("text", ["{}", "{", "1", '["talosStacksSteps"]'])
+def test_other_file_is_left_for_pulumi_to_judge(fake_backend, text):
+    FILE.write_text(text)
+    assert enforcing_options(fake_backend.stack, FILE, [], {}) == ["--plan", str(FILE)]

@@ -1,0 +1,258 @@
+"""A predicted failure stops the update that introduces it, and no other."""
+
+import json
+
+import pytest
+
+from talos_stacks.core import tokens
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.checks import SCOPES
+from talos_stacks.machineconfig.checks.new_findings import split_findings
+from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
+from talos_stacks.state import StateIndex
+from talos_stacks.state.begun_update import KNOWN_FINDINGS
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.known_findings import KnownFindings
+from tests.components.changes.support import PARENT, deployed_resources
+from tests.e2e.support.small import small_cluster
+from tests.versions import CONTRACT_1_13
+
+FIREWALL = {"talosApi": ["198.51.100.7/32"], "kubernetesApi": ["198.51.100.7/32"]}
+ACCESS = {"talosAccess": {"developers": ["os:reader"]}}
+PASSWORD = (
+    "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: registry.example.net\nusername: me\npassword: hunter22\n"
+)
+FILE = """machine:
+  files:
+    - path: /var/etc/agent.conf
+      op: create
+      content: |
+        level = info
+        password = hunter22
+"""
+SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: login, namespace: default}\nstringData: {pin: hunter22}\n"
+VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\n"
+ANONYMOUS = """apiVersion: v1alpha1
+kind: KubeAuthenticationConfig
+configuration:
+  jwt:
+    - issuer: { url: "https://login.example.net", audiences: [kubernetes] }
+      claimMappings: { username: { claim: sub, prefix: "oidc:" } }
+"""
+UNWRITTEN = """cluster:
+  apiServer:
+    extraArgs: { audit-webhook-config-file: /var/audit/hook.yaml }
+    extraVolumes: [{ hostPath: /var/audit, mountPath: /var/audit }]
+"""
+
+
+def inline(manifest):
+    return f"apiVersion: v1alpha1\nkind: KubeInlineManifestConfig\nname: extra\nmanifest: {json.dumps(manifest)}\n"
+
+
+def cilium(**data):
+    metadata = {"name": "cilium-config", "namespace": "kube-system"}
+    config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+    agent = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {**metadata, "name": "cilium"}}
+    return {"controlplane": inline(f"{json.dumps(config)}\n---\n{json.dumps(agent)}\n")}
+
+
+def network(**keys):
+    return {"network": {**small_cluster("bare-metal")["network"], **keys}}
+
+
+def extensions(*names):
+    return {"images": {"default": {"extensions": [f"siderolabs/{name}" for name in names]}}}
+
+
+LONGHORN = {"rollout": {"healthChecks": ["longhorn"]}}
+FORWARDS = {"platform": {**small_cluster("scaleway")["platform"], "talosApi": {"open": "during-up"}}}
+CLOUD_PROVIDER = "cluster: {externalCloudProvider: {enabled: true}}\n"
+NO_CNI = network(cni="none", kubeProxy=True)
+EXISTING_NETWORK = small_cluster("openstack")["platform"] | {
+    "externalNetwork": None,
+    "network": {"id": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", "subnet": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c12"},
+}
+ON_EXISTING_NETWORK = {"kind": "openstack", "platform": EXISTING_NETWORK}
+CASES = {
+    # The check: the stack's keys and patches without the mistake, and with it.
+    "secret-in-clear": ({}, {"all": PASSWORD}),
+    "talos-access-secret": (
+        {"controlplane": inline(SECRET)},
+        {**ACCESS, "controlplane": inline(SECRET)},
+    ),
+    "release-defect": ({"versions": CONTRACT_1_13}, {"versions": {**CONTRACT_1_13, "talos": "v1.13.1"}}),
+    "disk-name": ({}, {"worker": "machine: {disks: [{device: /dev/sdb, partitions: [{mountpoint: /var/mnt/a}]}]}"}),
+    "no-room": ({}, {"worker": VOLUME + "provisioning: {diskSelector: {match: system_disk}, minSize: 10GiB}"}),
+    "disk-twice": (
+        {},
+        {"all": VOLUME + "volumeType: disk\nprovisioning: {diskSelector: {match: \"disk.wwid == 'naa.5002'\"}}"},
+    ),
+    "firewall-node-ports": (
+        {"kind": "openstack", "versions": CONTRACT_1_13, "firewall": FIREWALL},
+        {"kind": "openstack", "versions": CONTRACT_1_13, "firewall": FIREWALL, "all": CLOUD_PROVIDER},
+    ),
+    "second-cni": ({}, cilium()),
+    "cilium-services": (
+        {**network(cni="none", kubeProxy=True), **cilium()},
+        {**network(cni="none", kubeProxy=False), **cilium()},
+    ),
+    "cilium-ports": (
+        {**NO_CNI, **cilium(), "firewall": FIREWALL},
+        {**network(cni="none", kubeProxy=True, cniPorts={"udp": [9]}), **cilium(), "firewall": FIREWALL},
+    ),
+    "unwritten-file": ({"versions": CONTRACT_1_13}, {"versions": CONTRACT_1_13, "controlplane": UNWRITTEN}),
+    "anonymous-access": ({}, {"controlplane": ANONYMOUS}),
+    "extension-waits": ({}, extensions("tailscale")),
+    "longhorn-extensions": ({**LONGHORN, **extensions("iscsi-tools", "util-linux-tools")}, LONGHORN),
+    "open-security-groups": ({**ON_EXISTING_NETWORK, "firewall": FIREWALL}, ON_EXISTING_NETWORK),
+    "open-port-forwards": ({"kind": "scaleway", **FORWARDS, "firewall": FIREWALL}, {"kind": "scaleway", **FORWARDS}),
+}
+
+
+@pytest.fixture
+def plan(tmp_path_factory):
+    def make(keys, *, third=None):
+        keys, folder = dict(keys), tmp_path_factory.mktemp("patches")
+        cluster = small_cluster(keys.pop("kind", "bare-metal"))
+        for layer in ("all", "controlplane", "worker", "manifests/app"):
+            if layer in keys:
+                (folder / layer).mkdir(parents=True)
+                (folder / layer / "80-test.yaml").write_text(keys.pop(layer))
+        cluster.pop("waivers", None)
+        cluster["endpoint"] = "https://k8s.example.net:6443"
+        cluster["manifests"] = {"folders": ["app"] if (folder / "manifests").exists() else []}
+        if third:
+            cluster["nodes"].append({**cluster["nodes"][1], "name": "third", "role": third, "address": "10.30.0.122"})
+        return make_plan(cluster | keys, patches=folder)
+
+    return make
+
+
+def known(desired, deployed=None, recorded=()):
+    if deployed is None:
+        return KnownFindings(desired, DeployedState(), StateIndex())
+
+    def resource(kind, name, **properties):
+        return {"urn": f"{PARENT}${kind}::{name}", "type": kind, "id": name, **properties}
+
+    written = {key: json.dumps(item) for key, item in secret_objects(deployed.secret_manifests, {}).items()}
+    state = StateIndex(
+        [
+            *deployed_resources(deployed),
+            *(
+                resource(tokens.SCHEMATIC, one.id, inputs={"schematic": one.yaml})
+                for one in set(deployed.schematics.values())
+            ),
+            resource(tokens.MANIFEST_SECRETS, "manifest-secrets", inputs={"secrets": written}),
+            resource(tokens.MACHINE_SECRETS, "machine-secrets", outputs={KNOWN_FINDINGS: list(recorded)}),
+        ]
+    )
+    return KnownFindings(desired, DeployedState.of(state), state)
+
+
+def rejected(desired, deployed=None, recorded=()):
+    errors, _ = split_findings(desired.warned, known(desired, deployed, recorded).has)
+    return {error.check for error in errors}
+
+
+def test_every_check_has_a_case():
+    assert CASES.keys() == SCOPES.keys()
+
+
+@pytest.mark.parametrize("check", CASES)
+def test_mistake_is_an_error_until_it_is_deployed_or_waived(plan, check):
+    good, bad = map(plan, CASES[check])
+    assert check not in rejected(good)
+    assert check in rejected(bad)
+    assert rejected(bad, deployed=good) == {check}
+    assert rejected(bad, deployed=bad) == set()
+    assert check in {warning.check for warning in split_findings(bad.warned, known(bad, bad).has)[1]}
+    assert check not in rejected(plan({**CASES[check][1], "waivers": [{"check": check, "reason": "intended"}]}))
+
+
+@pytest.mark.parametrize("check", [name for name in CASES if "secret" not in name])
+def test_revert_of_a_fix_passes(plan, check):
+    good, bad = map(plan, CASES[check])
+    assert rejected(bad, deployed=good, recorded=known(good, deployed=bad).keys) == set()
+
+
+@pytest.mark.parametrize("check", ["extension-waits", "no-room", "open-port-forwards"])
+def test_new_node_does_not_inherit_a_failure_of_its_own(plan, check):
+    bad, grown = plan(CASES[check][1]), plan(CASES[check][1], third="worker")
+    (error,), _ = split_findings(grown.warned, known(grown, bad).has)
+    assert (error.check, error.location.nodes) == (check, ("third",))
+
+
+@pytest.mark.parametrize("check", ["anonymous-access", "secret-in-clear", "release-defect", "open-security-groups"])
+def test_new_node_joins_a_cluster_with_a_setting_of_the_whole_cluster(plan, check):
+    assert rejected(plan(CASES[check][1], third="controlplane"), deployed=plan(CASES[check][1])) == set()
+
+
+def test_other_change_of_the_image_passes(plan):
+    deployed = plan(extensions("tailscale"))
+    assert rejected(plan(extensions("tailscale", "gvisor")), deployed) == set()
+    assert rejected(plan(extensions("tailscale", "nebula")), deployed) == {"extension-waits"}
+
+
+@pytest.mark.parametrize(
+    ("layer", "text", "harmless"),
+    [
+        ("all", PASSWORD, ("username: me", "username: you")),
+        ("all", FILE, ("info", "debug")),
+        ("manifests/app", SECRET, ("default}", "default, labels: {a: b}}")),
+    ],
+)
+def test_new_secret_is_an_error_where_a_deployed_one_is_not(plan, layer, text, harmless):
+    deployed = plan({layer: text})
+    assert rejected(deployed) == {"secret-in-clear"}
+    assert rejected(plan({layer: text.replace(*harmless)}), deployed) == set()
+    assert rejected(plan({layer: text.replace("hunter22", "hunter33")}), deployed) == {"secret-in-clear"}
+
+
+def test_first_update_of_an_import_passes(plan):
+    imported = plan({**extensions("tailscale"), "secrets": {"importFrom": "secrets.yaml"}})
+    assert rejected(imported) == set()
+    created = plan({**extensions("tailscale"), "kind": "proxmox", "secrets": {"importFrom": "secrets.yaml"}})
+    assert rejected(created) == {"extension-waits"}
+
+
+def test_one_wwid_in_the_stack_file_of_two_nodes(plan):
+    nodes = [{**node, "installDisk": {"wwid": "naa.5002"}} for node in small_cluster("bare-metal")["nodes"]]
+    twice = plan({"nodes": nodes})
+    assert rejected(twice) == rejected(twice, deployed=plan({})) == {"disk-twice"}
+    assert rejected(twice, deployed=twice) == set()
+
+
+@pytest.mark.parametrize(
+    ("check", "keys"),
+    [
+        (
+            "disk-name",
+            {
+                "worker": VOLUME
+                + "provisioning: {diskSelector: {match: \"disk.dev_path == '/dev/sdb'\"}, minSize: 1GiB}"
+            },
+        ),
+        ("firewall-node-ports", {"versions": CONTRACT_1_13, "firewall": FIREWALL, "all": CLOUD_PROVIDER}),
+        ("release-defect", {"versions": {**CONTRACT_1_13, "talos": "v1.13.3"}}),
+        ("second-cni", {**NO_CNI, **cilium(**{"kube-proxy-replacement": "true"})}),
+        ("second-cni", {**cilium(), "waivers": [{"check": "cni-change", "reason": "planned"}]}),
+    ],
+)
+def test_guess_stays_a_warning(plan, check, keys):
+    doubtful = plan(keys)
+    assert check in {warning.check for warning in doubtful.warned}
+    assert rejected(doubtful) == set()
+
+
+def test_public_load_balancer_must_be_declared_public(plan):
+    platform = small_cluster("openstack")["platform"] | {"loadBalancer": True, "floatingAddress": "203.0.113.10"}
+    keys = {
+        "kind": "openstack",
+        "platform": platform,
+        "apiServer": {"loadBalancers": ["10.30.0.5"]},
+        "endpoint": "https://10.30.0.5:6443",
+    }
+    assert rejected(plan({**keys, "firewall": FIREWALL})) == {"open-security-groups"}
+    assert rejected(plan({**keys, "firewall": {**FIREWALL, "kubernetesApi": ["0.0.0.0/0"]}})) == set()
