@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import takewhile
 from typing import Any
 
@@ -170,9 +171,7 @@ def _locate_value(field: Path, documents: Documents) -> tuple[str, Path]:
 
 def _locate_entry(field: Path, documents: Documents) -> tuple[str, Path] | None:
     """Locate a value within an entry of a list or a map, where each entry can be a document of its own."""
-    mappings = [mapping for mapping in _ENTRY_MAPPINGS if is_within(field[:-1], mapping.collection)]
-    for kind in dict.fromkeys(mapping.kind for mapping in mappings):
-        own = [mapping for mapping in mappings if mapping.kind == kind]
+    for own in _entry_mappings_by_kind(field[:-1]):
         depth = len(own[0].collection)
         holder = _holder_of_entry(own[0], field[depth], documents)
         if isinstance(holder, int):
@@ -186,6 +185,14 @@ def _locate_entry(field: Path, documents: Documents) -> tuple[str, Path] | None:
         if is_within(own[0].field, pattern) or is_within(pattern, own[0].field[:-1]):
             return holder, ()
     return None
+
+
+@lru_cache(maxsize=1024)  # the checks locate the same fields for every node
+def _entry_mappings_by_kind(path: Path) -> tuple[tuple[FieldMapping, ...], ...]:
+    """Return the mappings of the lists and maps that contain a path, grouped by the kind of their documents."""
+    mappings = [mapping for mapping in _ENTRY_MAPPINGS if is_within(path, mapping.collection)]
+    kinds = dict.fromkeys(mapping.kind for mapping in mappings)
+    return tuple(tuple(mapping for mapping in mappings if mapping.kind == kind) for kind in kinds)
 
 
 def _holder_of_entry(mapping: FieldMapping, entry: str | int, documents: Documents) -> str | int | None:

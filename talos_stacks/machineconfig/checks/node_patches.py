@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property, lru_cache
+from functools import cache, cached_property, lru_cache
 
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.deletes import deletes_document
@@ -117,8 +117,7 @@ class NodePatches:
 
     def entry_documents(self, *path: str) -> Iterator[tuple[PatchPart, Entry]]:
         """Yield the documents that are each an entry of a v1alpha1 list or map, such as the inline manifests."""
-        kinds = {mapping.kind for mapping in ALL_MAPPINGS if mapping.collection == path}
-        return ((part, part.document.root) for part in self.of_kind(*kinds))
+        return ((part, part.document.root) for part in self.of_kind(*_entry_kinds(path)))
 
     def of_kind(self, *kinds: str) -> Iterator[PatchPart]:
         """Yield the documents of the given kinds."""
@@ -138,6 +137,11 @@ class NodePatches:
     @cached_property
     def _by_kind(self) -> tuple[tuple[str, PatchPart], ...]:
         return tuple((MAIN if part.document.is_main else part.document.kind, part) for part in self.parts)
+
+
+@cache
+def _entry_kinds(path: tuple[str, ...]) -> frozenset[str]:
+    return frozenset(mapping.kind for mapping in ALL_MAPPINGS if mapping.collection == path)
 
 
 @lru_cache(maxsize=128)

@@ -24,8 +24,10 @@ def check_setup_of_peers(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     patches = {final.node.name: final.patches for final in finals}
     for final in finals:
         topology, node = final.topology, final.node
+        if not topology.is_taken_over:
+            return
         peers = [peer for peer in peers_of(topology, node) if peer.name in patches]
-        if not topology.is_taken_over or not peers:
+        if not peers:
             continue
         if lacks_custom_links(topology, node):
             yield _about_links(final, peers[0], patches[peers[0].name])
