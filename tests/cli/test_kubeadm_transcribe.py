@@ -12,7 +12,7 @@ import yaml
 from talos_stacks.cli.commands.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.core.trees import walk
-from talos_stacks.migration.kubeadm.encryption_steps import read_entries
+from talos_stacks.migration.kubeadm.encryption import read_entries
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, Severity, preflight
 from talos_stacks.topology import load

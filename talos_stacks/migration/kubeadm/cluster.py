@@ -10,8 +10,8 @@ from talos_stacks.machinery.releases.versions import ImageRef, Version
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
 from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
+from talos_stacks.migration.kubeadm.objects import normalize_host, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.migration.kubeadm.spellings import normalize_host, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.topology.addresses import is_unassignable
 

@@ -8,8 +8,7 @@ from typing import Any, TypeVar
 
 from talos_stacks.findings import Finding, FindingsError, Location, did_you_mean, join_names, show
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.spellings import normalize_host, normalize_subnet
+from talos_stacks.migration.kubeadm.objects import Object, normalize_host, normalize_subnet
 
 T = TypeVar("T", str, bool, dict[str, Any], list[Any])
 SECTIONS = {

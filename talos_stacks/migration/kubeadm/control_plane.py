@@ -1,7 +1,10 @@
-"""Convert the settings of the controller manager, the scheduler, etcd and the cloud provider."""
+"""Convert the settings of the API server, the controller manager, the scheduler, etcd and the cloud provider."""
 
 from collections.abc import Mapping
+from typing import Any
 
+from talos_stacks.machinery.releases.versions import Version
+from talos_stacks.migration.kubeadm import encryption
 from talos_stacks.migration.kubeadm.components import (
     ComponentConverter,
     FlagHandlers,
@@ -9,12 +12,157 @@ from talos_stacks.migration.kubeadm.components import (
     reject_conflicting_subnet,
 )
 from talos_stacks.migration.kubeadm.configuration import Argument
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, NODES, ConversionBuilder
-from talos_stacks.migration.kubeadm.effective_args import MACHINE_ADDRESS, METRICS_FLAG
+from talos_stacks.migration.kubeadm.conversion_report import (
+    ADMISSION,
+    CONTROL_PLANES,
+    NODES,
+    OVERLAP,
+    ConversionBuilder,
+)
+from talos_stacks.migration.kubeadm.effective_args import MACHINE_ADDRESS, METRICS_FLAG, default_arguments
 from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
 from talos_stacks.migration.yaml_writer import Expression, literal
+
+_OIDC = {
+    "oidc-issuer-url": "issuer",
+    "oidc-client-id": "clientId",
+    "oidc-username-claim": "usernameClaim",
+    "oidc-username-prefix": "usernamePrefix",
+    "oidc-groups-claim": "groupsClaim",
+    "oidc-groups-prefix": "groupsPrefix",
+}
+_FILES = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "encryption-provider-config")
+"""Flags that name a file whose path, and sometimes content, is chosen by Talos."""
+_ADMISSION = ("cluster", "apiServer", "admissionControl")
+_POD_SECURITY = "PodSecurity"
+
+
+def convert_api_server(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
+    """Convert the API server's flags, volumes and environment variables."""
+    running = existing.effective_settings("apiServer", out)
+    arguments = running.arguments
+    special: FlagHandlers = {
+        **dict.fromkeys((*_OIDC, "service-account-issuer", "api-audiences", "secure-port"), lambda _: None),
+        "audit-policy-file": lambda values: _convert_audit_policy(existing, values[0], out),
+        "audit-log-path": lambda values: out.change(
+            values[0].location, values[0].value, "Talos writes its audit log to /var/log/audit/kube/kube-apiserver.log"
+        ),
+        "admission-control-config-file": lambda values: _convert_admission(existing, values[0], out),
+        "encryption-provider-config": lambda values: encryption.convert(existing, values[0], talos, out),
+        "etcd-servers": lambda values: check_etcd_servers(values[0], out),
+        "tls-min-version": lambda values: out.change(
+            values[0].location, values[0].value, "Talos sets this itself: TLS 1.2 up to Talos 1.13, then TLS 1.3"
+        ),
+        "service-cluster-ip-range": lambda values: reject_conflicting_subnet(
+            values[0], "networking.serviceSubnet", out
+        ),
+    }
+    _convert_issuer(existing, arguments, out)
+    _disable_pod_security(existing, arguments, out)
+    if "encryption-provider-config" not in arguments:
+        encryption.disable(existing, talos, out)
+    _convert_oidc(arguments, out)
+    if port := arguments.get("secure-port"):
+        number = int(port[0].value) if port[0].value.isdecimal() else port[0].value
+        out.patch(CONTROL_PLANES, ("cluster", "controlPlane", "localAPIServerPort"), number)
+        out.carry(port[0].location, port[0].value, "cluster.controlPlane.localAPIServerPort")
+    replaced = {argument.value for name in _FILES for argument in arguments.get(name, ())}
+    ComponentConverter(running, out, special, frozenset(replaced)).convert()
+    _report_changed_defaults(existing, arguments, out)
+
+
+def _convert_issuer(
+    existing: SourceCluster, arguments: Mapping[str, tuple[Argument, ...]], out: ConversionBuilder
+) -> None:
+    """Make the kubeadm and Talos API servers issue the same service account tokens and accept each other's."""
+    config = existing.configuration
+    location = config.location("networking", "dnsDomain")
+    (default_issuer,) = default_arguments("apiServer", config)["service-account-issuer"]
+    issuers = arguments.get("service-account-issuer", (Argument("service-account-issuer", default_issuer, location),))
+    why = (
+        "kubeadm's issuer and audiences. Without them, the Talos and kubeadm API servers reject each other's tokens.",
+        "They can stay permanently. Changing the issuer invalidates all existing tokens.",
+    )
+    convert_argument("apiServer", issuers, out, *why)
+    # api-audiences defaults to the issuers.
+    default = (Argument("api-audiences", ",".join(issuer.value for issuer in issuers), issuers[0].location),)
+    convert_argument("apiServer", arguments.get("api-audiences", default), out)
+
+
+def _disable_pod_security(
+    existing: SourceCluster, arguments: Mapping[str, tuple[Argument, ...]], out: ConversionBuilder
+) -> None:
+    """Remove Talos's PodSecurity policy, which only some of the API servers would enforce."""
+    argument = "admission-control-config-file"
+    location = existing.configuration.location("apiServer", "extraArgs", argument)
+    admission = existing.first("AdmissionConfiguration") if argument in arguments else None
+    if admission and any(plugin.get("name") == _POD_SECURITY for plugin in admission.value.get("plugins") or ()):
+        note = "The cluster has its own PodSecurity configuration, which would otherwise be merged with Talos's."
+        out.patch(ADMISSION, _ADMISSION, [{"name": _POD_SECURITY, "$patch": "delete"}], note)
+        return
+    why = (
+        "The kubeadm API servers admit privileged pods in every namespace. Talos's policy would reject them outside",
+        "kube-system, on some API servers only. Remove this after the last kubeadm control plane is gone and the",
+        "namespaces that need it are labeled pod-security.kubernetes.io/enforce: privileged.",
+    )
+    out.patch(OVERLAP, _ADMISSION, [{"name": _POD_SECURITY, "$patch": "delete"}], *why)
+    out.change(location, "", f"Talos's {_POD_SECURITY} policy is disabled until the last kubeadm control plane is gone")
+
+
+def _convert_oidc(arguments: Mapping[str, tuple[Argument, ...]], out: ConversionBuilder) -> None:
+    by_key = {key: arguments[name][0] for name, key in _OIDC.items() if name in arguments}
+    for key, argument in by_key.items():
+        out.stack.setdefault("apiServer", {}).setdefault("oidc", {})[key] = argument.value
+        out.carry(argument.location, argument.value, f"apiServer.oidc.{key} in the stack file")
+
+
+def check_etcd_servers(argument: Argument, out: ConversionBuilder) -> None:
+    """Reject an external etcd, which may appear only in the manifest. Talos also uses the local member."""
+    if any(url.partition("://")[2] not in ("[::1]:2379", "localhost:2379") for url in argument.value.split(",")):
+        message = "is an external etcd, but Talos can join only a stacked etcd"
+        out.reject(argument.location, argument.value, message, "move etcd onto the control plane nodes first")
+
+
+def _convert_audit_policy(existing: SourceCluster, argument: Argument, out: ConversionBuilder) -> None:
+    policy = existing.document("audit.k8s.io/Policy", argument, "apiServer.audit-policy-file", out)
+    if policy is not None:
+        out.patch(CONTROL_PLANES, ("cluster", "apiServer", "auditPolicy"), policy)
+        out.carry(argument.location, argument.value, "cluster.apiServer.auditPolicy")
+
+
+def _convert_admission(existing: SourceCluster, argument: Argument, out: ConversionBuilder) -> None:
+    name = "apiServer.admission-control-config-file"
+    admission = existing.document("AdmissionConfiguration", argument, name, out)
+    plugins: list[dict[str, Any]] = list((admission or {}).get("plugins") or ())
+    for plugin in plugins:
+        if "configuration" not in plugin:
+            message = f"refers to another file for the configuration of {plugin.get('name')}"
+            hint = "inline it under `configuration`, or waive this to drop the plugin's configuration"
+            out.reject(argument.location, argument.value, message, hint, f"{name}.{plugin.get('name')}")
+    inline = [
+        {"name": plugin["name"], "configuration": plugin["configuration"]}
+        for plugin in plugins
+        if "configuration" in plugin
+    ]
+    if inline:
+        out.patch(CONTROL_PLANES, _ADMISSION, inline)
+        out.carry(argument.location, argument.value, "cluster.apiServer.admissionControl")
+
+
+def _report_changed_defaults(
+    existing: SourceCluster, arguments: Mapping[str, tuple[Argument, ...]], out: ConversionBuilder
+) -> None:
+    """Report unset flags whose default differs on Talos."""
+    config = existing.configuration
+    if "anonymous-auth" not in arguments:
+        why = "defaults to false on Talos, so anonymous health checks fail; authenticate them, or use TCP checks"
+        out.change(config.location("apiServer", "extraArgs", "anonymous-auth"), "", why)
+    if "audit-policy-file" not in arguments:
+        why = "Talos logs the metadata of every request to /var/log/audit/kube on the control plane nodes"
+        out.change(config.location("apiServer", "extraArgs", "audit-policy-file"), "", why)
+
 
 _CLOUD_PATH = ("cluster", "externalCloudProvider", "enabled")
 _ETCD_DATA_DIR = "/var/lib/etcd"

@@ -12,10 +12,9 @@ from talos_stacks.machineconfig.checks.machine import CONTROL_PLANE_FIELDS, KERN
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of, leaves
 from talos_stacks.machineconfig.redaction import is_machine_secret
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.talos.derive_patches import DELETE, Difference
+from talos_stacks.migration.talos.derive_patches import DELETE, Difference, PatchSetting, patch_of, settings_in
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NAME
-from talos_stacks.migration.talos.settings import PatchSetting, patch_of, settings_in
 from talos_stacks.migration.talos.source_patches import source_of
 from talos_stacks.migration.talos.units import Unit
 from talos_stacks.migration.yaml_writer import Expression

@@ -39,12 +39,11 @@ from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.bindings import VARIABLES
-from talos_stacks.migration.talos.included_files import INCLUSION
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.node_templates import NODE_VARIABLES
+from talos_stacks.migration.talos.node_templates import INCLUSION, NODE_VARIABLES
 from talos_stacks.migration.talos.patch_files import PatchFiles
-from talos_stacks.migration.talos.scopes import CLEARED, is_scope_condition
 from talos_stacks.migration.talos.source_patches import SourcePatch
+from talos_stacks.migration.talos.topics import CLEARED, is_scope_condition
 from talos_stacks.migration.talos.writing import SecretCollector
 from talos_stacks.migration.yaml_writer import Expression, SecretReference
 from talos_stacks.topology import Node, Topology

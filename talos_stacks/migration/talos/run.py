@@ -12,31 +12,111 @@ from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.peers import UNLIKE_PEERS, lacks_custom_links
 from talos_stacks.machineconfig.checks.waivers import REMOVED_BY_IMPORT
+from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.layers import has_import_name
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machineconfig.placeholder import machine_secrets
+from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle
+from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml
+from talos_stacks.machinery.pki import generate_secrets
+from talos_stacks.machinery.releases.talos_features import FAST_SECRETS_CONTRACT
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.talos.derived_values import derived_secrets, shown_addresses
-from talos_stacks.migration.talos.image_names import name_images
-from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK
+from talos_stacks.machinery.yaml.emit import dump
+from talos_stacks.migration.talos.derive_patches import PatchSetting
+from talos_stacks.migration.talos.images import name_images
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NodeData
 from talos_stacks.migration.talos.patch_files import PatchFiles
-from talos_stacks.migration.talos.patch_owners import with_own_patches
-from talos_stacks.migration.talos.required_values import blanks_in, with_placeholders
-from talos_stacks.migration.talos.secrets import secrets_of
-from talos_stacks.migration.talos.stack import check_machines, stack_of
-from talos_stacks.migration.talos.validation import exposed_secrets, settle
-from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waiver_for_difference, waivers_for
-from talos_stacks.migration.talos.warnings import excluded_nodes, import_warnings
+from talos_stacks.migration.talos.source_patches import SourcePatch
+from talos_stacks.migration.talos.stack import UNKNOWN_DISK, check_machines, stack_of
+from talos_stacks.migration.talos.validation import (
+    blanks_in,
+    derived_secrets,
+    exposed_secrets,
+    settle,
+    shown_addresses,
+    with_placeholders,
+)
+from talos_stacks.migration.talos.warnings import (
+    can_waive,
+    excluded_nodes,
+    import_warnings,
+    merge_waivers,
+    waiver_for_difference,
+    waivers_for,
+)
 from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology import Topology, load
+
+
+def with_own_patches(machines: Sequence[Machine]) -> list[Machine]:
+    """Leave a patch without a level only to the node that it is named after, or that alone has most of its values.
+
+    Such patches are ordered by how much of them a node has, because the last one wins a tie.
+    """
+    unknown = dict.fromkeys(patch for machine in machines for patch in machine.patches if not patch.level)
+    if not unknown:
+        return list(machines)
+    configs = {machine.name: parse_documents(machine.configuration.text) for machine in machines}
+    fits: dict[SourcePatch, dict[str, int]] = {patch: {} for patch in unknown}
+    for name, config in configs.items():
+        wholes = [PatchSetting(title, (), values) for title, values in config.items()]
+        for patch in unknown:
+            fits[patch][name] = sum(document.score(whole) for document in patch.documents for whole in wholes)
+    owners = {patch: _owner(patch, fits[patch], machines) for patch in unknown}
+
+    def patches_of(machine: Machine) -> tuple[SourcePatch, ...]:
+        ranked = sorted(machine.patches, key=lambda patch: 0 if patch.level else fits[patch][machine.name])
+        kept = (patch for patch in ranked if owners.get(patch) in (None, machine.name))
+        return tuple(replace(patch, level="node") if owners.get(patch) else patch for patch in kept)
+
+    return [replace(machine, patches=patches_of(machine)) for machine in machines]
+
+
+def _owner(patch: SourcePatch, fits: dict[str, int], machines: Sequence[Machine]) -> str | None:
+    for machine in machines:
+        if patch.stem in (machine.name, str(machine.address)):
+            return machine.name
+    best = [machine for machine in machines if fits[machine.name] == max(fits.values())]
+    peers = [machine for machine in machines if machine.is_control_plane == best[0].is_control_plane]
+    return best[0].name if len(best) == 1 and len(peers) > 1 else None
+
+
+_SECRETBOX_HINT = (
+    "add one to the running cluster first: generate it with `head -c 32 /dev/urandom | base64`, and apply it as"
+    " cluster.secretboxEncryptionSecret (or in the KubeEtcdEncryptionConfig) to all control plane nodes together."
+    " Keep any older key, such as cluster.aescbcEncryptionSecret, because the existing Secrets need it"
+)
+
+
+def secrets_of(control_plane: Machine, *, uses_own_key: bool = True) -> ImportedSecrets:
+    """Return the secrets, as ``talosctl gen secrets --from-controlplane-config`` does. Raises SecretsImportError.
+
+    Without ``uses_own_key``, the config need not have the stack's encryption key, and a new one is generated.
+    """
+    tree: dict[str, Any] = {}
+    for path, bundle_path in MACHINE_SECRET_PATHS.items():
+        if value := control_plane.configuration.find(*path):
+            *parents, last = bundle_path.split(".")
+            parent = tree
+            for key in parents:
+                parent = parent.setdefault(key, {})
+            parent[last] = value
+    if not uses_own_key:
+        unused = generate_secrets(str(FAST_SECRETS_CONTRACT)).secretbox_encryption_secret
+        tree.setdefault("secrets", {}).setdefault("secretboxencryptionsecret", unused)
+    if "secretboxencryptionsecret" in tree.get("secrets", {}):  # a bundle has one key, so a patch keeps the older one
+        tree["secrets"].pop("aescbcencryptionsecret", None)
+    else:
+        message = "has no secretbox key for Kubernetes Secrets, which a stack needs"
+        raise SecretsImportError([Finding(Location(control_plane.source), message, _SECRETBOX_HINT)])
+    return import_secrets_yaml(dump([tree]))
 
 
 @dataclass(frozen=True)

@@ -7,10 +7,17 @@ from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.levels import is_for_control_planes, is_for_one_node, is_identity, overrides_install
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import NodeData, NodeTemplate
-from talos_stacks.migration.talos.scopes import ALL, CLEARED, NODE_ENTRIES, ROLE_ENTRIES, Scope
-from talos_stacks.migration.talos.shared_values import can_override, clears_collection, leading_entries, starts_with
 from talos_stacks.migration.talos.source_patches import source_of
-from talos_stacks.migration.talos.units import Key, Share, Unit
+from talos_stacks.migration.talos.topics import ALL, CLEARED, NODE_ENTRIES, ROLE_ENTRIES, Scope
+from talos_stacks.migration.talos.units import (
+    Key,
+    Share,
+    Unit,
+    can_override,
+    clears_collection,
+    leading_entries,
+    starts_with,
+)
 from talos_stacks.topology import Topology
 
 Needs = Mapping[str, Mapping[Key, Unit]]

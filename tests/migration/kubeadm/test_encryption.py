@@ -12,7 +12,7 @@ from talos_stacks.machinery.generate import GenerateArgs, generate_configuration
 from talos_stacks.machinery.importing import SecretsImportError
 from talos_stacks.machinery.pki import generate_secrets
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.secrets import secrets_of
+from talos_stacks.migration.talos.run import secrets_of
 from tests.migration.kubeadm.clusters import arguments, configuration, converted
 from tests.migration.kubeadm.encrypted import (
     ENCRYPTED_CLUSTER,

@@ -4,8 +4,8 @@ import pytest
 
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.migration.talos.install_disk import install_disk_of
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.stack import install_disk_of
 from tests.machineconfig.stacks import BARE_METAL, stack
 
 

@@ -17,7 +17,8 @@ from talos_stacks.cli.options import Parsers, StoreStack, add_command, add_outpu
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import plural
-from talos_stacks.migration.kubeadm import cloud, cni
+from talos_stacks.migration.kubeadm import addons
+from talos_stacks.migration.kubeadm import convert as cloud
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
 from talos_stacks.migration.kubeadm.convert import Conversion, convert
 from talos_stacks.topology.platforms import PLATFORMS
@@ -79,7 +80,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Convert the configuration, write the files, and print the report."""
-    objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, {**cni.LISTS, **cloud.LISTS}))
+    objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, {**addons.LISTS, **cloud.LISTS}))
     has_evidence = options.out is not None and (options.out / _EVIDENCE).is_dir()
     conversion = convert(
         objects,

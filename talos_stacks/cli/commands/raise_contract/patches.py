@@ -27,7 +27,7 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.releases.compatibility import OLDEST_CONTRACT
 from talos_stacks.machinery.releases.versions import Contract
-from talos_stacks.migration.talos.scopes import is_scope_condition
+from talos_stacks.migration.talos.topics import is_scope_condition
 from talos_stacks.project.files import is_linked
 
 _LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")

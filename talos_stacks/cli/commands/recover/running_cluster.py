@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.health.probes import COMMAND_PROBE
 from talos_stacks.machinery import Bundle, parse_configuration
 from talos_stacks.migration.talos import Machine
-from talos_stacks.migration.talos.secrets import secrets_of
+from talos_stacks.migration.talos.run import secrets_of
 from talos_stacks.topology import Topology
 
 MANUAL = "docs/how-to/lost-state.md"

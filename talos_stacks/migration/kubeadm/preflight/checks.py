@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.kubernetes.nodes import ZONE_LABEL
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.machinery.values import get
+from talos_stacks.migration.kubeadm.addons import LONGHORN_GUIDE, longhorn_managers, missing_for_longhorn
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight import (
@@ -25,7 +26,6 @@ from talos_stacks.migration.kubeadm.preflight import (
 )
 from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity, apply_waivers, warning
-from talos_stacks.migration.kubeadm.storage import LONGHORN_GUIDE, longhorn_managers, missing_for_longhorn
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
 
 _PROXMOX_DRIVER = "csi.proxmox.sinextra.dev"

@@ -7,7 +7,7 @@ from talos_stacks.machinery.releases.compatibility import ETCD, etcd_join_error
 from talos_stacks.machinery.releases.talos_features import SAFE_LEARNERS, can_lose_learner_promotion
 from talos_stacks.machinery.releases.versions import Contract, Version, image_version
 from talos_stacks.migration.kubeadm import control_plane
-from talos_stacks.migration.kubeadm.api_server import check_etcd_servers
+from talos_stacks.migration.kubeadm.control_plane import check_etcd_servers
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, Severity, blocker, unknown

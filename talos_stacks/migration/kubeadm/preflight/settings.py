@@ -7,16 +7,15 @@ from ipaddress import ip_network
 
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machinery.releases.versions import Version
-from talos_stacks.migration.kubeadm.api_server import convert_api_server
 from talos_stacks.migration.kubeadm.cluster import api_servers_by_tag, convert_endpoint, endpoint_url
 from talos_stacks.migration.kubeadm.configuration import Argument
-from talos_stacks.migration.kubeadm.control_plane import convert_control_plane
+from talos_stacks.migration.kubeadm.control_plane import convert_api_server, convert_control_plane
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.objects import normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.preflight import etcd
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.migration.kubeadm.spellings import normalize_subnet, parse_version
 
 
 class _WithoutFiles(SourceCluster):
