@@ -5,7 +5,7 @@ import pulumi
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
-from talos_stacks.lifecycle.talos_access import spec
+from talos_stacks.lifecycle.talos_access.spec import TalosAccess as TalosAccessInputs
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
@@ -17,7 +17,7 @@ class TalosAccess(pulumi.CustomResource):
         self, topology: Topology, control_planes: ControlPlanes, has_leaving: bool, opts: pulumi.ResourceOptions
     ) -> None:
         """``has_leaving`` is true if a control plane retires at the end of this update."""
-        inputs = spec.TalosAccess(
+        inputs = TalosAccessInputs(
             control_planes=tuple(map(NodeRef.of, control_planes)),
             cluster=topology.name,
             endpoints=talosctl_endpoints(topology, permanent=True),

@@ -11,7 +11,8 @@ from collections.abc import Sequence
 import pulumi
 
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.host_outage import MANUAL, HostOutage
+from talos_stacks.state.host_outage import MANUAL as OUTAGE_MANUAL
+from talos_stacks.state.host_outage import HostOutage
 
 
 def require_refresh_after_failure(
@@ -32,7 +33,7 @@ def require_refresh_after_failure(
         host = outage.held.get(item.name) or item.outputs.get("nodeName")
         if host in outage.offline:
             hint = outage.rebuild_obstacles.get(item.name) or (
-                f"wait for it, or give up the VM by another `host` and a free `vmId` ({MANUAL})"
+                f"wait for it, or give up the VM by another `host` and a free `vmId` ({OUTAGE_MANUAL})"
             )
             failures.append(f"  {host} is offline, so no refresh can read that; {hint}")
     message = "\n".join(

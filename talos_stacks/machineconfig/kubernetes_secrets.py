@@ -10,12 +10,13 @@ from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig.built_in import patch_id
-from talos_stacks.machineconfig.documents import Entry, parse
+from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START
 from talos_stacks.machineconfig.model import Patch, redact_finding
 from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets
 from talos_stacks.machineconfig.render import has_content
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import MappingNode, SequenceNode
 
 Secrets = dict[str, dict[str, Any]]

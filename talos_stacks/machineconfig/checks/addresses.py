@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
 from typing import Any
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.interfaces import parse_interface
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import Path, all_at
+from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.topology.rules.network import is_reserved_in
 

@@ -23,7 +23,7 @@ from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
-from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path
+from talos_stacks.machinery.fields import FIELD_MAPPINGS
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, OPTIONAL_KINDS, MovedField
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.values import get
@@ -71,12 +71,12 @@ def _declined_documents(node_patches: NodePatches) -> Iterator[Finding]:
         yield node_patches.finding(part, None, message, next(hints, "use the v1alpha1 field"))
 
 
-def fields_replaced_by(kind: str) -> list[Path]:
+def fields_replaced_by(kind: str) -> list[tuple[str, ...]]:
     """Return the v1alpha1 fields that a document kind replaces."""
     return [move.path for move in _REPLACED if move.kind == kind]
 
 
-def _conflicts(node_patches: NodePatches, field: Path) -> bool:
+def _conflicts(node_patches: NodePatches, field: tuple[str, ...]) -> bool:
     """Return whether a patch sets a field, and the node keeps a generated document that conflicts with it."""
     if not any(_entries_at(node_patches, field)):
         return False

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.arguments import is_enabled
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
+from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machinery.values import get
 
 _CONTROL_PLANE_PODS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
