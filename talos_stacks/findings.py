@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from enum import StrEnum
 from typing import TypeAlias
 
 from talos_stacks.core.secret_patterns import URL_CREDENTIALS as URL_CREDENTIALS
@@ -129,6 +130,17 @@ class Location:
         return f"{file or 'machine configuration'}{nodes}"
 
 
+class Severity(StrEnum):
+    """What a finding means for the next step, from the most severe to the least."""
+
+    ERROR = "error"
+    UNKNOWN = "unknown"
+    """It cannot be decided without more evidence, so it blocks like an error."""
+    WARNING = "warning"
+    PASSED = "passed"
+    """A check has found nothing. Only `doctor` lists these."""
+
+
 @dataclass(frozen=True)
 class Finding:
     """An error or warning, with its location and a hint on how to fix it.
@@ -154,6 +166,10 @@ class Finding:
     """Whether this warning is an error, unless the deployed cluster has it too. ``KnownFindings`` decides that."""
     is_guess: bool = False
     """Whether the config may well work, so that the finding stays a warning although its check also rejects."""
+    severity: Severity = Severity.ERROR
+    """Set where one list has several severities. Validation has one list for errors and one for warnings instead."""
+    subject: str = ""
+    """The object or node of a kubeadm cluster that a waiver can be limited to."""
 
     @classmethod
     def at(cls, path: Path, value: object, message: str, hint: str, also: tuple[Path, ...] = ()) -> Finding:

@@ -9,18 +9,11 @@ import pulumi
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import https
-from talos_stacks.findings import FindingsError, Location
+from talos_stacks.findings import FindingsError, Location, Severity
 from talos_stacks.lifecycle.node.kubernetes_node import any_api, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.objects import Object, from_api, security_group, served_certificate
-from talos_stacks.migration.kubeadm.preflight import (
-    LISTS,
-    MigrationTarget,
-    Report,
-    Severity,
-    preflight,
-    repeated_findings,
-)
+from talos_stacks.migration.kubeadm.preflight import LISTS, MigrationTarget, Report, preflight, repeated_findings
 from talos_stacks.migration.kubeadm.preflight_inputs import read_evidence
 from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.topology import KubeadmNode, Topology
@@ -111,5 +104,7 @@ def _enforce(report: Report) -> None:
         pulumi.log.info(str(waived))
     if not report.is_clean:
         raise validation_error(
-            str(finding) for severity in (Severity.STOP, Severity.UNKNOWN) for finding in report.with_severity(severity)
+            str(finding)
+            for severity in (Severity.ERROR, Severity.UNKNOWN)
+            for finding in report.with_severity(severity)
         )

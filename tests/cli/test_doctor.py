@@ -8,13 +8,15 @@ from email.utils import formatdate
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-
 import httpx
 import pytest
-
 from talos_stacks.cli.commands.doctor.backend import check_backend
-from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
-from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes
+from talos_stacks.cli.commands.doctor.machine import check_namespaces
+from talos_stacks.cli.commands.doctor.machine import check_plugins
+from talos_stacks.cli.commands.doctor.machine import check_pulumi
+from talos_stacks.cli.commands.doctor.machine import check_virtualenv
+from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
+from talos_stacks.cli.commands.doctor.network import check_nodes
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
@@ -26,6 +28,7 @@ from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.small import small_cluster
 from tests.engine.scripts import script
 from tests.network import mock_http
+from talos_stacks.findings import Severity
 
 pytestmark = pytest.mark.slow
 
@@ -75,13 +78,13 @@ def test_local_state_of_a_lab_needs_no_other_backend(checkout, tmp_path, monkeyp
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     monkeypatch.setenv("LAB_STACK", "lab")
     (backend,) = check_backend(CheckTarget(checkout, None, None))
-    assert (backend.state, backend.hint) == ("good", "")
+    assert (backend.severity, backend.hint) == (Severity.PASSED, "")
 
 
 def test_missing_stack_is_reported_once(
     checkout: Path, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "state").mkdir()
+    (tmp_path / "severity").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: True)
     results = diagnose(run)  # the only stack needs no --stack
@@ -90,11 +93,13 @@ def test_missing_stack_is_reported_once(
     assert "secrets" not in results and results["machines"]["says"] == "all 5 are reachable"
 
 
-@pytest.mark.parametrize(("code", "state"), [(0, "good"), (1, "notice")])
-def test_denied_namespaces_are_a_notice(code: int, state: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("code", "severity"), [(0, Severity.PASSED), (1, Severity.WARNING)])
+def test_denied_namespaces_are_a_notice(
+    code: int, severity: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     write_script(tmp_path / "unshare", ["/bin/sh", "-c", f"exit {code}"])
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert [result.state for result in check_namespaces(CheckTarget(tmp_path, None, None))] == [state]
+    assert [result.severity for result in check_namespaces(CheckTarget(tmp_path, None, None))] == [severity]
 
 
 def test_plugin_is_found_on_path_or_in_the_cache_or_reported_missing(
@@ -111,21 +116,22 @@ def test_plugin_is_found_on_path_or_in_the_cache_or_reported_missing(
     monkeypatch.setenv("PATH", str(on_path.parent))
     subject = CheckTarget(checkout, None, load(small_cluster("openstack")))
     talos, openstack = check_plugins(subject)
-    assert (talos.state, talos.message) == ("good", str(on_path))
-    assert openstack.state == "notice" and "5.5.3 is not installed; the first run downloads it" in openstack.message
+    assert (talos.severity, talos.message) == (Severity.PASSED, str(on_path))
+    assert openstack.severity == Severity.WARNING
+    assert "5.5.3 is not installed; the first run downloads it" in openstack.message
     assert "the offline bundle" in openstack.hint
     matching.parent.mkdir()
     older.rename(matching)
-    assert [(item.name, item.message) for item in check_plugins(subject)][1:] == [("plugin openstack", str(matching))]
+    assert [(item.check, item.message) for item in check_plugins(subject)][1:] == [("plugin openstack", str(matching))]
 
 
-@pytest.mark.parametrize(("off", "state"), [(0, "good"), (-400, "bad"), (400, "bad")])
-def test_clock_skew_is_detected(off: int, state: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("off", "severity"), [(0, Severity.PASSED), (-400, Severity.ERROR), (400, Severity.ERROR)])
+def test_clock_skew_is_detected(off: int, severity: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     headers = {"Date": formatdate(1_800_000_000 + off, usegmt=True)}
     mock_http(monkeypatch, lambda _: httpx.Response(405, headers=headers))
     monkeypatch.setattr("time.time", lambda: 1_800_000_000.0)
     _, result = check_factory_and_clock(CheckTarget(tmp_path, None, None))
-    assert (result.name, result.state) == ("clock", state)
+    assert (result.check, result.severity) == ("clock", severity)
 
 
 @pytest.mark.parametrize(
@@ -135,39 +141,44 @@ def test_version_other_than_the_pinned_one_is_reported(source: str, tmp_path: Pa
     (tmp_path / ".venv").symlink_to(sys.prefix)
     (tmp_path / "requirements.txt").write_text(f"talos-stacks{source}\n")
     (result,) = check_virtualenv(CheckTarget(tmp_path, None, None))
-    assert result.state == "bad" and "requirements.txt pins 99.0" in result.message
+    assert result.severity == Severity.ERROR and "requirements.txt pins 99.0" in result.message
 
 
 @pytest.mark.parametrize("lock", [None, "{}"])
-@pytest.mark.parametrize(("options", "state"), [("{toolchain: poetry}", "good"), ("{virtualenv: env}", "bad")])
-def test_program_of_the_users_own_gets_no_advice_to_update(lock, options, state, tmp_path):
+@pytest.mark.parametrize(
+    ("options", "severity"), [("{toolchain: poetry}", Severity.PASSED), ("{virtualenv: env}", Severity.ERROR)]
+)
+def test_program_of_the_users_own_gets_no_advice_to_update(lock, options, severity, tmp_path):
     (tmp_path / "Pulumi.yaml").write_text(f"runtime: {{name: python, options: {options}}}")
     if lock:
         (tmp_path / "talos-stacks.json").write_text(lock)
     (result,) = check_virtualenv(CheckTarget(tmp_path, None, None))
-    assert result.state == state and "update" not in result.hint
+    assert result.severity == severity and "update" not in result.hint
 
 
 def test_environment_of_uv_needs_no_pip(tmp_path):
     (tmp_path / "Pulumi.yaml").write_text("runtime: {name: python, options: {toolchain: uv, virtualenv: .venv}}")
     venv.create(tmp_path / ".venv", symlinks=True)
-    assert [result.state for result in check_virtualenv(CheckTarget(tmp_path, None, None))] == ["good"]
+    assert [result.severity for result in check_virtualenv(CheckTarget(tmp_path, None, None))] == [Severity.PASSED]
 
 
 def test_virtualenv_without_pip_is_reported(tmp_path):
     (tmp_path / "Pulumi.yaml").write_text("runtime: {name: python, options: {virtualenv: .venv}}")
     venv.create(tmp_path / ".venv", symlinks=True)
     pip, _ = check_virtualenv(CheckTarget(tmp_path, None, None))
-    assert (pip.name, pip.state) == ("pip", "bad") and "-m ensurepip" in pip.hint
+    assert (pip.check, pip.severity) == ("pip", Severity.ERROR) and "-m ensurepip" in pip.hint
 
 
-@pytest.mark.parametrize(("version", "state"), [("3.274.1", "good"), (PULUMI.version, "good"), ("3.1000.0", "notice")])
-def test_pulumi_that_is_newer_than_any_tested_one_is_reported(version, state, tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("version", "severity"),
+    [("3.274.1", Severity.PASSED), (PULUMI.version, Severity.PASSED), ("3.1000.0", Severity.WARNING)],
+)
+def test_pulumi_that_is_newer_than_any_tested_one_is_reported(version, severity, tmp_path, monkeypatch):
     script(tmp_path / "pulumi", f"echo v{version}")
     monkeypatch.setenv("PATH", str(tmp_path))
     (result,) = check_pulumi(CheckTarget(tmp_path, None, None))
-    assert result.state == state and f"pulumi {version}" in result.message
-    assert (f"is newer than {PULUMI.version}" in result.message) is (state == "notice")
+    assert result.severity == severity and f"pulumi {version}" in result.message
+    assert (f"is newer than {PULUMI.version}" in result.message) is (severity == Severity.WARNING)
 
 
 def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypatch):
@@ -178,7 +189,10 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.machine.find_tool", lambda _: tmp_path / "other")
     used, on_path = check_pulumi(CheckTarget(tmp_path, None, None))
-    assert (used.state, on_path.state) == ("good", "notice") and "is pulumi 3.259.0" in on_path.message
+    assert (used.severity, on_path.severity) == (
+        Severity.PASSED,
+        "notice",
+    ) and "is pulumi 3.259.0" in on_path.message
 
 
 @pytest.mark.parametrize(
@@ -186,15 +200,15 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
     [
         ({}, []),
         ({"HTTPS_PROXY": "proxy:3128"}, []),
-        ({"https_proxy": "proxy:3128", "no_proxy": "*"}, ["notice"]),
-        ({"http_proxy": "proxy:3128", "NO_PROXY": "127.0.0.1"}, ["notice"]),
+        ({"https_proxy": "proxy:3128", "no_proxy": "*"}, [Severity.WARNING]),
+        ({"http_proxy": "proxy:3128", "NO_PROXY": "127.0.0.1"}, [Severity.WARNING]),
         ({"http_proxy": "proxy:3128", "no_proxy": "localhost, 127.0.0.1"}, []),
     ],
 )
 def test_proxy_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
     monkeypatch.setattr(os, "environ", variables)
     assert [
-        result.state for result in check_proxy(CheckTarget(tmp_path, None, load(small_cluster("proxmox"))))
+        result.severity for result in check_proxy(CheckTarget(tmp_path, None, load(small_cluster("proxmox"))))
     ] == states
 
 
@@ -211,4 +225,4 @@ def test_unreachable_machines_on_macos_have_the_permission_in_their_hint(tmp_pat
     monkeypatch.setattr("platform.system", lambda: "Darwin")
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: False)
     (result,) = check_nodes(CheckTarget(tmp_path, None, load(small_cluster("bare-metal"))))
-    assert result.state == "bad" and "Local Network" in result.hint
+    assert result.severity == Severity.ERROR and "Local Network" in result.hint

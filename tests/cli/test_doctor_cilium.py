@@ -3,6 +3,7 @@
 import pytest
 
 from talos_stacks.cli.commands.doctor.deployed_nodes import diagnose_cilium
+from talos_stacks.findings import Severity
 from tests.machineconfig.cilium_stacks import FIREWALL, GENEVE, HUBBLE, IPSEC, cilium_config, plan_with_cilium
 from tests.memory_cluster.errors import HttpError
 
@@ -27,10 +28,10 @@ def diagnose(memory, tmp_path):
 
 async def test_closed_port_is_reported_until_the_stack_file_opens_it(diagnose):
     (result,) = await diagnose(GENEVE)
-    assert result.state == "notice" and result.message.startswith("cp and w: Cilium needs 6081/udp (Geneve)")
+    assert result.severity == Severity.WARNING and result.message.startswith("cp and w: Cilium needs 6081/udp (Geneve)")
     assert result.hint == "set `network.cniPorts: { tcp: [4240, 4244], udp: [8472, 6081] }`"
     (result,) = await diagnose(GENEVE, {"network.cniPorts": {"tcp": [4240, 4244], "udp": [8472, 6081]}})
-    assert result.state == "good"
+    assert result.severity == Severity.PASSED
 
 
 @pytest.mark.parametrize(
@@ -49,7 +50,7 @@ async def test_running_settings_count_and_not_those_of_the_bootstrap(diagnose, r
 
 async def test_waiver_applies_although_check_has_no_finding_for_it(diagnose):
     (result,) = await diagnose(IPSEC, {"waivers": [{"check": "cilium-ports", "reason": "accepted"}]})
-    assert result.state == "good"
+    assert result.severity == Severity.PASSED
 
 
 async def test_cluster_without_cilium_gets_no_line(diagnose):
@@ -59,4 +60,4 @@ async def test_cluster_without_cilium_gets_no_line(diagnose):
 async def test_settings_that_cannot_be_read_do_not_pass(diagnose, memory):
     memory.fail("list configmaps", HttpError(403))
     (result,) = await diagnose({})
-    assert result.state == "notice" and result.message.startswith("not checked")
+    assert result.severity == Severity.WARNING and result.message.startswith("not checked")

@@ -12,6 +12,7 @@ from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Client
+from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.inspection.fit import check_fit
 from talos_stacks.simulator import stackfile
 from talos_stacks.simulator.lab.hardware import read_hardware
@@ -123,4 +124,4 @@ async def test_doctor_finds_a_machine_that_differs_from_its_record(lab, run, tmp
     monkeypatch.setattr(hardware, "new_nodes", lambda _: {"cp"})
     subject = SimpleNamespace(prepared=prepare(read("office", tmp_path), None))
     (diagnosis,) = await asyncio.to_thread(list, hardware.check_hardware(subject))
-    assert diagnosis.state == "bad" and 'the serial number is "S1", not "S2"' in str(diagnosis)
+    assert diagnosis.severity == Severity.ERROR and 'the serial number is "S1", not "S2"' in str(diagnosis)

@@ -11,8 +11,9 @@ import pytest
 
 from talos_stacks.cli.commands.doctor import _print_results
 from talos_stacks.cli.commands.doctor.platforms import check_platform
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import Finding, Severity
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import SECRETS, Site
@@ -23,7 +24,7 @@ Handler = Callable[[httpx.Request], httpx.Response]
 
 def diagnose(
     api: Handler, cluster: Any, state: Sequence[Any] = (), part: str = "cluster", **secrets: str
-) -> list[Diagnosis]:
+) -> list[Finding]:
     """Return the results for a stack. The only write that ``api`` may receive is the login to Keystone."""
     config = {**SECRETS, **secrets}
     stack = StackFile("small", Path("Pulumi.small.yaml"), {part: cluster, **dict.fromkeys(config, "encrypted")})
@@ -40,13 +41,13 @@ def diagnose(
         return list(check_platform(CheckTarget(Path(), stack, load(cluster) if part == "cluster" else None)))
 
 
-def problems(results: Sequence[Diagnosis], state: str = "bad") -> list[str]:
-    """Return the messages in one state, without the fixed list of unchecked things. Every failure must have a fix."""
-    assert all(result.hint for result in results if result.state == "bad")
-    return [result.message for result in results if result.state == state and result.name != "not checked"]
+def problems(results: Sequence[Finding], severity: Severity = Severity.ERROR) -> list[str]:
+    """Return the messages of one severity, without the fixed list of unchecked things. Each error must have a fix."""
+    assert all(result.hint for result in results if result.severity == Severity.ERROR)
+    return [result.message for result in results if result.severity == severity and result.check != "not checked"]
 
 
-def printed(results: Sequence[Diagnosis]) -> str:
+def printed(results: Sequence[Finding]) -> str:
     """Return the lines that `doctor` prints for these results."""
     with redirect_stdout(StringIO()) as output:
         _print_results(results)

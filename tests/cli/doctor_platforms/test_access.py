@@ -7,6 +7,7 @@ from unittest.mock import Mock
 import httpx
 import pytest
 
+from talos_stacks.findings import Severity
 from tests.cli.doctor_platforms.support import diagnose, problems
 from tests.cli.support import ROOT
 from tests.components.platforms.sites import KINDS, SECRETS
@@ -30,13 +31,13 @@ def test_example_stack_without_secrets_contacts_no_platform(stack, checkout, run
 def test_lab_does_not_contact_the_real_platform(monkeypatch):
     monkeypatch.setenv("LAB_STACK", "small")
     results = diagnose(Mock(side_effect=AssertionError), small_cluster("proxmox"))
-    assert problems(results, "notice") == ["not checked: the lab only simulates the platform"]
+    assert problems(results, Severity.WARNING) == ["not checked: the lab only simulates the platform"]
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_unreachable_platform_is_one_failure_with_a_fix(kind):
     (result,) = diagnose(Mock(side_effect=httpx.ConnectError("no route")), small_cluster(kind))
-    assert result.state == "bad" and result.message.endswith("no route; nothing else was checked")
+    assert result.severity == Severity.ERROR and result.message.endswith("no route; nothing else was checked")
     assert "network path" in result.hint
 
 
@@ -46,7 +47,7 @@ def test_rejected_secret_is_named_but_never_shown(kind):
     secret = "correct horse" if kind == "openstack" else SECRETS[key]
     body = {"error": {"message": f"bad {secret}"}, "message": f"bad {secret}"}
     (result,) = diagnose(lambda _: httpx.Response(401, json=body), small_cluster(kind), **{key: secret})
-    assert result.state == "bad" and f"config set --secret {key} --stack small" in result.hint
+    assert result.severity == Severity.ERROR and f"config set --secret {key} --stack small" in result.hint
     assert secret.rpartition("=")[2] not in result.message
 
 
@@ -61,4 +62,4 @@ def test_malformed_secret_is_not_sent_or_shown(kind, value):
 @pytest.mark.parametrize("body", ["<html>", "{}", '{"data": 1, "token": {}}'])
 def test_another_web_server_causes_no_traceback(kind, body):
     results = diagnose(lambda _: httpx.Response(200, text=body), small_cluster(kind))
-    assert problems(results) or problems(results, "notice")
+    assert problems(results) or problems(results, Severity.WARNING)

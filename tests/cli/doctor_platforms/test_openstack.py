@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from talos_stacks.findings import Severity
 from tests.cli.doctor_platforms.support import deployed_state, diagnose, printed, problems
 from tests.contract.openstack.recordings import load, response_of
 from tests.docs.outputs import assert_documented
@@ -65,7 +66,7 @@ def with_wrong_names():
 @pytest.mark.parametrize("cluster", [with_new_network, in_existing_network])
 def test_cluster_that_fits_the_project_passes(api, cluster):
     results = diagnose(api, cluster())
-    assert {result.state for result in results[:-1]} == {"good"} and results[-1].name == "not checked"
+    assert {result.severity for result in results[:-1]} == {Severity.PASSED} and results[-1].check == "not checked"
 
 
 def test_all_wrong_names_are_reported_together(api):
@@ -103,7 +104,7 @@ def test_wrong_region_lists_the_clouds_regions(api):
     cluster = with_new_network()
     cluster["platform"]["region"] = "RegionTwo"
     (result,) = diagnose(api, cluster)
-    assert result.state == "bad" and "available: RegionOne" in result.hint
+    assert result.severity == Severity.ERROR and "available: RegionOne" in result.hint
 
 
 def test_reader_of_an_old_cloud_without_octavia_fails(api):

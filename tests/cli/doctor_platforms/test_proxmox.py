@@ -5,6 +5,7 @@ import re
 import httpx
 import pytest
 
+from talos_stacks.findings import Severity
 from tests.cli.doctor_platforms.support import deployed_state, diagnose, printed, problems
 from tests.cli.support import ROOT
 from tests.components.platforms.sites import SECRETS
@@ -69,7 +70,7 @@ def cluster():
 
 def test_host_prepared_as_in_the_guide_passes(api, cluster):
     results = diagnose(api, cluster)
-    assert {result.state for result in results[:-1]} == {"good"} and results[-1].name == "not checked"
+    assert {result.severity for result in results[:-1]} == {Severity.PASSED} and results[-1].check == "not checked"
     assert results[0].message == "Proxmox VE 9.0.3 at https://pve.example.internal:8006"
 
 
@@ -103,14 +104,14 @@ def test_privileges_may_come_from_the_pool_or_vlan(api, cluster):
 
 def test_host_that_reports_no_status_is_not_blamed_on_the_token(api, cluster):
     api.host = {"node": "pve", "status": "unknown"}
-    assert "pvestatd" in next(result.hint for result in diagnose(api, cluster) if result.name == "hosts")
+    assert "pvestatd" in next(result.hint for result in diagnose(api, cluster) if result.check == "hosts")
 
 
 def test_token_with_privilege_separation_is_explained(api, cluster):
     api.acl, api.host = {"/": set()}, {"node": "pve", "status": "online"}
     results = diagnose(api, cluster)
-    assert "--privsep 0" in next(result.hint for result in results if result.name == "privileges")
-    assert problems(results, "notice") == [
+    assert "--privsep 0" in next(result.hint for result in results if result.check == "privileges")
+    assert problems(results, Severity.WARNING) == [
         "not checked: the capacity of pve",
         "not checked: the quorum of the Proxmox cluster",
         "not checked: the datacenter's tag options",
@@ -137,11 +138,11 @@ def test_restricted_tags_are_reported(api, cluster, tmp_path):
     api.options = {"user-tag-access": {"user-allow": "existing"}, "allowed-tags": ["controlplane", "talos", "worker"]}
     assert problems(diagnose(api, cluster)) == ["the token may not set the tag small"]
     results = diagnose(api, cluster, deployed_state(cluster, tmp_path))
-    (notice,) = problems(results, "notice")
+    (notice,) = problems(results, Severity.WARNING)
     assert problems(results) == [] and notice.startswith("the token may not set new tags, so the disks")
     api.acl["/"].add("Sys.Modify")
     results = diagnose(api, cluster)
-    assert problems(results) == problems(results, "notice") == []
+    assert problems(results) == problems(results, Severity.WARNING) == []
 
 
 def test_pci_mapping_needs_a_device_on_the_host(api, cluster):
@@ -159,11 +160,11 @@ def test_deployed_vms_need_no_free_id_or_space(api, cluster, tmp_path):
     api.host["mem"] = 60 * GIB
     results = diagnose(api, cluster)
     assert problems(results) == ["local-lvm on pve has 40 GiB free, and new disks need 64 GiB"]
-    assert problems(results, "notice") == ["host pve has 4.0 GiB of free memory, and needs 8.0 GiB"]
+    assert problems(results, Severity.WARNING) == ["host pve has 4.0 GiB of free memory, and needs 8.0 GiB"]
     state, api.guests, api.pools = deployed_state(cluster, tmp_path), {111, 121}, ["small"]
     next(resource for resource in state if resource["type"].endswith(":VmLegacy"))["outputs"]["disks"].append(None)
     results = diagnose(api, cluster, state)
-    assert problems(results) == problems(results, "notice") == []
+    assert problems(results) == problems(results, Severity.WARNING) == []
     cluster["nodes"][1]["diskSize"] = 100
     assert problems(diagnose(api, cluster, state)) == ["local-lvm on pve has 40 GiB free, and new disks need 68 GiB"]
 
@@ -173,7 +174,10 @@ def test_failed_query_leaves_the_other_checks_running(api, cluster):
         return httpx.Response(500, json={"message": "timeout\n"}) if "storage" in request.url.path else api(request)
 
     results = diagnose(respond, cluster)
-    assert problems(results, "notice") == ["not checked: Proxmox VE: timeout"] and len(problems(results, "good")) == 7
+    assert (
+        problems(results, Severity.WARNING) == ["not checked: Proxmox VE: timeout"]
+        and len(problems(results, Severity.PASSED)) == 7
+    )
 
 
 @pytest.mark.parametrize(
@@ -187,7 +191,7 @@ def test_pool_that_cannot_be_created_is_reported(api, cluster, pool, problem):
 
 def test_content_type_is_not_suggested_for_a_datastore_that_drops_it(api, cluster):
     cluster["platform"]["imageDatastore"] = "local-lvm"
-    (hint,) = (result.hint for result in diagnose(api, cluster) if result.state == "bad")
+    (hint,) = (result.hint for result in diagnose(api, cluster) if result.severity == Severity.ERROR)
     assert hint.startswith("a datastore of type lvmthin never does; available: local")
 
 

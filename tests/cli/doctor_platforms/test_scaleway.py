@@ -3,6 +3,7 @@
 import httpx
 import pytest
 
+from talos_stacks.findings import Severity
 from tests.cli.doctor_platforms.support import deployed_state, diagnose, printed, problems
 from tests.docs.examples import guide_cluster
 from tests.docs.outputs import assert_documented
@@ -61,7 +62,7 @@ def cluster():
 
 def test_prepared_project_passes_every_check(api, cluster):
     results = diagnose(api, cluster)
-    assert {result.state for result in results[:-1]} == {"good"} and results[-1].name == "not checked"
+    assert {result.severity for result in results[:-1]} == {Severity.PASSED} and results[-1].check == "not checked"
 
 
 def test_all_problems_of_a_project_are_reported_together(api, cluster):
@@ -86,7 +87,7 @@ def test_unknown_address_and_small_type_are_reported(api, cluster):
     assert problems(results) == [
         f"platform.gateway.ip: {cluster['platform']['gateway']['ip']} does not exist in fr-par-1"
     ]
-    assert problems(results, "notice") == [
+    assert problems(results, Severity.WARNING) == [
         "STARDUST1-S has 1 vCPU and 1 GiB, and Talos needs 2 vCPUs and 2 GiB",
         "not checked: no quota is named after STARDUST1-S",
     ]
@@ -131,7 +132,7 @@ def test_key_without_organization_rights_skips_the_quota(api, cluster):
     api.denied = {"account", "iam"}
     results = diagnose(api, cluster)
     assert problems(results) == []
-    assert problems(results, "notice") == ["not checked: the key may not read the Organization's quotas"]
+    assert problems(results, Severity.WARNING) == ["not checked: the key may not read the Organization's quotas"]
 
 
 def test_deployed_instances_need_no_quota_or_stock(api, cluster, tmp_path):

@@ -4,36 +4,42 @@ import hashlib
 import ssl
 from contextlib import nullcontext
 from dataclasses import replace
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
+from http.server import HTTPServer
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
-
 import bcrypt
 import pytest
 from sushy_tools.emulator.main import app
 from werkzeug.serving import make_server
-
 from talos_stacks.cli.commands.doctor.bmcs import diagnose_bmcs
 from talos_stacks.clients.image_factory import ImageFactory
-from talos_stacks.clients.redfish import Redfish, RedfishError
-from talos_stacks.clients.talos import Code, TalosError
+from talos_stacks.clients.redfish import Redfish
+from talos_stacks.clients.redfish import RedfishError
+from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos import TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.servers.run import ServerControl, connect
+from talos_stacks.lifecycle.servers.run import ServerControl
+from talos_stacks.lifecycle.servers.run import connect
 from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
-from talos_stacks.lifecycle.servers.steps import Answer, BootStep
+from talos_stacks.lifecycle.servers.steps import Answer
+from talos_stacks.lifecycle.servers.steps import BootStep
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.devices import Disk
-from talos_stacks.simulator.machine.pki import new_ca, server_context
+from talos_stacks.simulator.machine.pki import new_ca
+from talos_stacks.simulator.machine.pki import server_context
 from talos_stacks.topology import load
 from tests.advice.following import own_command
 from tests.advice.reading import named_in
 from tests.cli.machines import add_data_disk
-from tests.lifecycle.servers.support import SECRETS, cluster_with
+from tests.lifecycle.servers.support import SECRETS
+from tests.lifecycle.servers.support import cluster_with
 from tests.serving import serve_in_thread
 from tests.simulator.machine.lab import until
+from talos_stacks.findings import Severity
 
 pytestmark = pytest.mark.slow
 
@@ -138,7 +144,7 @@ async def test_machine_at_the_address_must_be_the_server_of_the_bmc(lab, emulato
     with pytest.raises(OperationError, match=f"its BMC manages .*{OFF}, but Talos at its address reports .*{RUNNING}"):
         await worker_control(lab, wrong).plan(may_boot=True)
     (diagnosis,) = await diagnose_bmcs(wrong, SECRETS, ["small-worker"])
-    assert (diagnosis.state, diagnosis.hint) == ("bad", "correct its address or bmc.url")
+    assert (diagnosis.severity, diagnosis.hint) == (Severity.ERROR, "correct its address or bmc.url")
     assert set(emulator.requests) == {"GET"}
 
 
@@ -339,7 +345,8 @@ async def test_bmc_of_a_configured_node_is_not_contacted(lab, emulator, bmc):
 
 async def test_doctor_blocks_on_a_configured_node_that_is_off(lab, bmc):
     (diagnosis,) = await diagnose_bmcs(topology_in(lab, bmc(OFF)), SECRETS, [])
-    assert diagnosis.state == "bad" and "replace small-worker`, which erases its system disk" in diagnosis.hint
+    assert diagnosis.severity == Severity.ERROR
+    assert "replace small-worker`, which erases its system disk" in diagnosis.hint
 
 
 async def test_mirror_is_checked_before_a_boot_and_discovery_keeps_the_halt(lab, emulator, bmc, monkeypatch):

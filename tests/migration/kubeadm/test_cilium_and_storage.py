@@ -29,7 +29,7 @@ def findings(check, stack, *documents):
     texts = {f"{number}.yaml": json.dumps(document) for number, document in enumerate(documents)}
     target = MigrationTarget.of(load(stack), datetime.now(UTC))
     report = preflight(read_texts({"kubeadm.yaml": configuration(), **texts}), target, {})
-    return [f"{problem.severity} {problem.finding}" for problem in report.problems if problem.finding.check == check]
+    return [f"{problem.severity} {problem}" for problem in report.findings if problem.check == check]
 
 
 def with_firewall(firewall=FIREWALL, **network):
@@ -42,7 +42,7 @@ def with_firewall(firewall=FIREWALL, **network):
 def test_closed_port_blocks_the_migration_and_transcribe_opens_it(settings, port):
     documents = (AGENT, cilium_config(**settings))
     (finding,) = findings("cilium-traffic", with_firewall(), *documents)
-    assert finding.startswith("stop") and port in finding
+    assert finding.startswith("error") and port in finding
     ports = transcribe(*documents)[0]["network"]["cniPorts"]
     assert findings("cilium-traffic", with_firewall(cniPorts=ports), *documents) == []
     assert findings("cilium-traffic", valid("kubeadm"), *documents) == []
@@ -63,7 +63,7 @@ def test_setting_that_no_port_can_help_is_reported_by_both(settings, word):
     documents = (AGENT, cilium_config(**settings))
     stack = example_topology("takeover") if settings is NATIVE else with_firewall()
     (finding,) = findings("cilium-traffic", stack, *documents)
-    assert finding.startswith("stop") and word in finding
+    assert finding.startswith("error") and word in finding
     assert word in transcribe(*documents)[1]
 
 

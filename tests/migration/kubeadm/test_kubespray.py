@@ -2,23 +2,32 @@
 
 import json
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from datetime import UTC
+from datetime import datetime
 from typing import Any
-
 import httpx
 import pytest
-
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.kubeadm import read
-from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.findings import Finding
+from talos_stacks.findings import FindingsError
 from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import MigrationTarget, Report, Severity, preflight
-from talos_stacks.topology import Topology, load
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget
+from talos_stacks.migration.kubeadm.preflight import Report
+from talos_stacks.migration.kubeadm.preflight import preflight
+from talos_stacks.topology import Topology
+from talos_stacks.topology import load
 from tests.migration.kubeadm.clusters import converted
-from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch
-from tests.migration.kubeadm.kubespray import SCHEDULER_CONFIGURATION, cluster_configuration, systemd_etcd
+from tests.migration.kubeadm.conversions import CONTROL_PLANES
+from tests.migration.kubeadm.conversions import NODES
+from tests.migration.kubeadm.conversions import at
+from tests.migration.kubeadm.conversions import patch
+from tests.migration.kubeadm.kubespray import SCHEDULER_CONFIGURATION
+from tests.migration.kubeadm.kubespray import cluster_configuration
+from tests.migration.kubeadm.kubespray import systemd_etcd
 from tests.topology.stacks import valid
+from talos_stacks.findings import Severity
 
 Json = dict[str, Any]
 ROLE = "node-role.kubernetes.io/control-plane"
@@ -39,7 +48,7 @@ def report(*documents: Json, topology: Topology | None = None) -> Report:
 
 
 def blockers(check: str, *documents: Json, topology: Topology | None = None) -> list[Finding]:
-    found = report(*documents, topology=topology).with_severity(Severity.STOP)
+    found = report(*documents, topology=topology).with_severity(Severity.ERROR)
     return [finding for finding in found if finding.check == check]
 
 
@@ -84,7 +93,7 @@ def test_local_endpoint_passes_if_the_stack_has_another_and_waives_the_differenc
     target = MigrationTarget.of(load(valid("kubeadm", edit)), datetime(2026, 12, 1, tzinfo=UTC))
     result = preflight(objects, target, {waiver: "every node has a local proxy"})
     endpoint = ("controlPlaneEndpoint",)
-    assert endpoint not in [finding.location.path for finding in result.with_severity(Severity.STOP)]
+    assert endpoint not in [finding.location.path for finding in result.with_severity(Severity.ERROR)]
     assert endpoint in [waived.finding.location.path for waived in result.waived]
 
 
@@ -214,10 +223,10 @@ def test_kube_vip_addresses_that_the_stack_does_not_name_need_exact_addresses(ho
 @pytest.mark.parametrize("variable", ["vip_interface", "vip_servicesinterface"])
 def test_link_of_kube_vip_is_compared_with_the_talos_nodes(variable: str) -> None:
     def severities(link: str, topology: Topology | None) -> list[Severity]:
-        problems = report(CLUSTER, kube_vip(static=False, **{variable: link}), topology=topology).problems
-        return [problem.severity for problem in problems if variable in problem.finding.message]
+        problems = report(CLUSTER, kube_vip(static=False, **{variable: link}), topology=topology).findings
+        return [problem.severity for problem in problems if variable in problem.message]
 
-    assert severities("bond7", stack(None)) == [Severity.STOP]
+    assert severities("bond7", stack(None)) == [Severity.ERROR]
     assert severities("bond7", stack(None, interface=None)) == severities("bond7", None) == [Severity.WARNING]
     assert not any(severities(link, stack(None)) for link in ("eno1", "lo", ""))
     daemons = kube_vip(static=False, **{variable: "bond7"})

@@ -1,34 +1,37 @@
 import base64
 import json
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import UTC
+from datetime import datetime
+from datetime import timedelta
 from ipaddress import ip_address
 from typing import Any
-
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
-
-from talos_stacks.machinery.releases.compatibility import ETCD, MIGRATION_TALOS
-from talos_stacks.machinery.releases.versions import Version, read_version
+from talos_stacks.machinery.releases.compatibility import ETCD
+from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
+from talos_stacks.machinery.releases.versions import Version
+from talos_stacks.machinery.releases.versions import read_version
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import (
-    CHECKS,
-    MigrationTarget,
-    PreflightCluster,
-    Report,
-    Severity,
-    preflight,
-    remediation_files,
-)
+from talos_stacks.migration.kubeadm.preflight import CHECKS
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget
+from talos_stacks.migration.kubeadm.preflight import PreflightCluster
+from talos_stacks.migration.kubeadm.preflight import Report
+from talos_stacks.migration.kubeadm.preflight import preflight
+from talos_stacks.migration.kubeadm.preflight import remediation_files
 from talos_stacks.simulator.machine.pods import Pod
 from talos_stacks.topology import load as load_topology
-from tests.migration.kubeadm.clusters import arguments, configuration, converted
-from tests.migration.kubeadm.encrypted import encryption_file, parse_entries
+from tests.migration.kubeadm.clusters import arguments
+from tests.migration.kubeadm.clusters import configuration
+from tests.migration.kubeadm.clusters import converted
+from tests.migration.kubeadm.encrypted import encryption_file
+from tests.migration.kubeadm.encrypted import parse_entries
 from tests.topology.stacks import valid
+from talos_stacks.findings import Severity
 
 NOW = datetime(2026, 12, 1, tzinfo=UTC)
 GROUPS = "system:bootstrappers:kubeadm:default-node-token,system:bootstrappers:nodes"
@@ -54,8 +57,8 @@ def run_preflight(
 
 def findings_of(report: Report, check: str) -> list[str]:
     """Return the findings of one check, each with its severity and without its hint."""
-    matches = [item for item in report.problems if item.finding.check == check]
-    return [f"{item.severity} {item.finding.location}: {item.finding.message}" for item in matches]
+    matches = [item for item in report.findings if item.check == check]
+    return [f"{item.severity} {item.location}: {item.message}" for item in matches]
 
 
 def node(name: str, address: str, *, control_plane: bool = True, **spec: Any) -> dict[str, Any]:
@@ -113,21 +116,21 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "etcd-stacked",
             [],
             {"etcd__external": {"endpoints": ["https://10.0.0.5:2379"]}},
-            "stop kubeadm.yaml: etcd.external: https://10.0.0.5:2379 is an external etcd, but Talos can join only a"
+            "error kubeadm.yaml: etcd.external: https://10.0.0.5:2379 is an external etcd, but Talos can join only a"
             " stacked etcd",
         ),
         (
             "etcd-stacked",
             [api_server(), etcd("3.5.26-0", "--advertise-client-urls=https://192.168.7.1:2379")],
             {},
-            "stop 2.yaml: --advertise-client-urls: https://192.168.7.1:2379 is not an API server's address with port"
+            "error 2.yaml: --advertise-client-urls: https://192.168.7.1:2379 is not an API server's address with port"
             " 2379, where Talos looks for members",
         ),
         (
             "etcd-version",
             [etcd("3.5.21-0")],
             {},
-            f"stop 1.yaml: image: etcd {ETCD[MIGRATION_TALOS.contract]} of Talos {MIGRATION_TALOS} joins as a learner,"
+            f"error 1.yaml: image: etcd {ETCD[MIGRATION_TALOS.contract]} of Talos {MIGRATION_TALOS} joins as a learner,"
             " whose promotion etcd v3.5.21 can lose"
             " (fixed in v3.5.26)",
         ),
@@ -135,13 +138,13 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "etcd-version",
             [etcd("3.5.26-0")],
             {"talos": "v1.14.0"},
-            "stop 1.yaml: image: etcd v3.7 of Talos v1.14.0 skips a minor version after the running etcd v3.5.26",
+            "error 1.yaml: image: etcd v3.7 of Talos v1.14.0 skips a minor version after the running etcd v3.5.26",
         ),
         (
             "etcd-version",
             [etcd("3.6.6-0")],
             {"talos": "v1.10.9"},
-            "stop 1.yaml: image: etcd v3.5 of Talos v1.10.9 is older than the running etcd v3.6.6 and cannot join it",
+            "error 1.yaml: image: etcd v3.5 of Talos v1.10.9 is older than the running etcd v3.6.6 and cannot join it",
         ),
         ("etcd-version", [], {}, "unknown input: the etcd manifests of some control plane nodes were not provided"),
         (
@@ -160,7 +163,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "etcd-version",
             [etcd("3.5.26-0")],
             {"talos": "v1.10.6"},
-            "stop input: Talos v1.10.6 has an etcd version that can lose a learner's promotion",
+            "error input: Talos v1.10.6 has an etcd version that can lose a learner's promotion",
         ),
         (
             "etcd-v2-data",
@@ -172,13 +175,14 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "etcd-v2-data",
             [etcd("3.5.26-0"), CP, evidence("cp-1", v2store="Error: detected custom content in v2store")],
             {},
-            "stop 3.yaml: v2store: etcd has custom data in its v2 store, so etcd 3.6 would not start",
+            "error 3.yaml: v2store: etcd has custom data in its v2 store, so etcd 3.6 would not start",
         ),
         (
             "api-certificate",
             [CP],
             {},
-            "stop kubeadm.yaml: apiServer.certSANs: lacks 127.0.0.1 and localhost, and so does the certificate of cp-1",
+            "error kubeadm.yaml: apiServer.certSANs: lacks 127.0.0.1 and localhost,"
+            " and so does the certificate of cp-1",
         ),
         (
             "api-certificate",
@@ -191,7 +195,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "api-certificate",
             [CP, certificate("cp-1", "kubernetes.default.svc", "127.0.0.1")],
             {"apiServer__certSANs": ["localhost", "127.0.0.1"]},
-            "stop 2.yaml: the API server's certificate lacks localhost",
+            "error 2.yaml: the API server's certificate lacks localhost",
         ),
         (
             "encryption-keys",
@@ -209,7 +213,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
                 }
             ],
             {"apiServer__extraArgs": arguments(encryption_provider_config="/etc/e.yaml")},
-            "stop kubeadm.yaml: apiServer.extraArgs.encryption-provider-config: /etc/e.yaml encrypts with kms and no"
+            "error kubeadm.yaml: apiServer.extraArgs.encryption-provider-config: /etc/e.yaml encrypts with kms and no"
             " key, which Talos cannot read",
         ),
         ("bootstrap-token", [], {}, "unknown input: no bootstrap token was provided"),
@@ -217,20 +221,20 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "bootstrap-token",
             [{"kind": "SecretList"}],
             {},
-            "stop input: there is no bootstrap token, so Talos nodes cannot join",
+            "error input: there is no bootstrap token, so Talos nodes cannot join",
         ),
         (
             "bootstrap-token",
             [token(expiration="2026-11-30T12:00:00Z", usage_bootstrap_authentication="false")],
             {},
-            "stop 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token expired on 2026-11-30 and"
+            "error 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token expired on 2026-11-30 and"
             " is not enabled for authentication (usage-bootstrap-authentication)",
         ),
         (
             "bootstrap-token",
             [token(auth_extra_groups="system:bootstrappers:nodes")],
             {},
-            "stop 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token is not in"
+            "error 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token is not in"
             " system:bootstrappers:kubeadm:default-node-token",
         ),
         (
@@ -251,14 +255,14 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "anonymous-probe",
             [workload(container={"name": "a", "command": ["wget", "https://kubernetes.default.svc/livez"]})],
             {},
-            "stop 1.yaml: DaemonSet/apps/agent.containers.a: checks an API server's health anonymously, which Talos"
+            "error 1.yaml: DaemonSet/apps/agent.containers.a: checks an API server's health anonymously, which Talos"
             " rejects",
         ),
         (
             "anonymous-probe",
             [workload(container={"name": "a", "livenessProbe": {"httpGet": {"port": 6443, "path": "/livez"}}})],
             {},
-            "stop 1.yaml: DaemonSet/apps/agent.containers.a: checks an API server's health anonymously, which Talos"
+            "error 1.yaml: DaemonSet/apps/agent.containers.a: checks an API server's health anonymously, which Talos"
             " rejects",
         ),
         ("host-path", [], {}, "unknown input: no workloads were provided"),
@@ -266,14 +270,14 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "host-path",
             [workload(volumes=[{"name": "docker", "hostPath": {"path": "/var/run/docker.sock"}}])],
             {},
-            "stop 1.yaml: DaemonSet/apps/agent.volumes.docker: mounts the host path /var/run/docker.sock, which does"
+            "error 1.yaml: DaemonSet/apps/agent.volumes.docker: mounts the host path /var/run/docker.sock, which does"
             " not exist on Talos",
         ),
         (
             "host-path",
             [workload(volumes=[{"name": "flex", "hostPath": {"path": "/usr/libexec/kubernetes/kubelet-plugins"}}])],
             {"talos": "v1.14.0"},
-            "stop 1.yaml: DaemonSet/apps/agent.volumes.flex: mounts the host path"
+            "error 1.yaml: DaemonSet/apps/agent.volumes.flex: mounts the host path"
             " /usr/libexec/kubernetes/kubelet-plugins, which does not exist on Talos",
         ),
         ("nodes", [], {}, "unknown input: no Nodes were provided, so there may be more control plane nodes"),
@@ -282,7 +286,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "disruption-budget",
             [{**BUDGET, "spec": {"maxUnavailable": 0}}],
             {},
-            "stop 1.yaml: PodDisruptionBudget/apps/db: allows no eviction: maxUnavailable is 0",
+            "error 1.yaml: PodDisruptionBudget/apps/db: allows no eviction: maxUnavailable is 0",
         ),
         (
             "disruption-budget",
@@ -291,14 +295,14 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
                 workload("Deployment", "db"),
             ],
             {},
-            "stop 1.yaml: PodDisruptionBudget/apps/db: allows no eviction: minAvailable is 1, and there is no spare"
+            "error 1.yaml: PodDisruptionBudget/apps/db: allows no eviction: minAvailable is 1, and there is no spare"
             " replica",
         ),
         (
             "cilium-endpoint",
             [workload(name="cilium", container={"env": [{"name": "KUBERNETES_SERVICE_PORT", "value": "7445"}]})],
             {},
-            "stop 1.yaml: DaemonSet/apps/cilium.k8sServicePort: connects to the API at port 7445 (KubePrism), which"
+            "error 1.yaml: DaemonSet/apps/cilium.k8sServicePort: connects to the API at port 7445 (KubePrism), which"
             " kubeadm nodes do not have",
         ),
         (
@@ -313,7 +317,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "cloud-provider",
             [node("cp-1", "10.0.0.11", taints=[{"key": "node.cloudprovider.kubernetes.io/uninitialized"}])],
             {},
-            "stop 1.yaml: Node/cp-1.taints: has not been initialized by the cloud controller, so Talos nodes would not"
+            "error 1.yaml: Node/cp-1.taints: has not been initialized by the cloud controller, so Talos nodes would not"
             " be either",
         ),
         ("clock", [CP], {}, "unknown input: clock synchronization was not checked on cp-1"),
@@ -321,7 +325,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "clock",
             [CP, "kind: NodeEvidence\nnode: cp-1.corp.test\nsynchronized: no\n"],
             {},
-            "stop 2.yaml: synchronized: the clock is not synchronized",
+            "error 2.yaml: synchronized: the clock is not synchronized",
         ),
         (
             "node-ports",
@@ -345,7 +349,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
                 ),
             ],
             {},
-            "stop 3.yaml: reaches: nothing listens at cp-1:2379",
+            "error 3.yaml: reaches: nothing listens at cp-1:2379",
         ),
     ],
 )
@@ -359,7 +363,7 @@ def test_problem_is_reported_with_severity_and_location(
 def test_hint_for_blocking_budget_depends_on_its_status(required: int, fix: str) -> None:
     budget = {**BUDGET, "status": {"expectedPods": 3, "desiredHealthy": required, "currentHealthy": 2}}
     (matches,) = [
-        item for item in run_preflight(budget).with_severity(Severity.STOP) if item.check == "disruption-budget"
+        item for item in run_preflight(budget).with_severity(Severity.ERROR) if item.check == "disruption-budget"
     ]
     assert matches.hint.startswith(fix)
 
@@ -394,7 +398,7 @@ def test_valid_input_has_no_finding(check: str, documents: list[object], changes
     assert findings_of(run_preflight(*documents, **changes), check) == []
 
 
-@pytest.mark.parametrize(("only_cilium", "severities"), [(True, ["stop"]), (None, ["warning"]), (False, [])])
+@pytest.mark.parametrize(("only_cilium", "severities"), [(True, ["error"]), (None, ["warning"]), (False, [])])
 def test_calico_is_reported_if_only_cilium_ports_are_open(only_cilium: bool | None, severities: list[str]) -> None:
     matches = findings_of(run_preflight(workload(name="calico-node"), opens_cilium_alone=only_cilium), "cni-ports")
     assert [item.partition(" ")[0] for item in matches] == severities
@@ -403,13 +407,13 @@ def test_calico_is_reported_if_only_cilium_ports_are_open(only_cilium: bool | No
 def test_waiver_applies_to_check_or_single_object() -> None:
     pods = [workload(name=name, volumes=[{"name": "a", "hostPath": {"path": "/srv"}}]) for name in ("one", "two")]
     report = run_preflight(*pods, waive={"host-path@apps/one": "runs on workers of its own"})
-    assert [item.subject for item in report.problems if item.finding.check == "host-path"] == ["apps/two"]
+    assert [item.subject for item in report.findings if item.check == "host-path"] == ["apps/two"]
     assert [item.reason for item in report.waived] == ["runs on workers of its own"]
     assert not findings_of(run_preflight(*pods, waive={"host-path": "all are labeled"}), "host-path")
 
 
 def test_unused_waiver_blocks_migration() -> None:
-    matches = run_preflight(waive={"host-paths": "x", "cilium-envoy": "y"}).with_severity(Severity.STOP)
+    matches = run_preflight(waive={"host-paths": "x", "cilium-envoy": "y"}).with_severity(Severity.ERROR)
     assert [str(item) for item in matches if str(item.location) == "--waive"] == [
         '--waive: host-paths matches no finding; remove it (did you mean "host-path"?)',
         "--waive: cilium-envoy matches no finding; remove it",
@@ -418,7 +422,7 @@ def test_unused_waiver_blocks_migration() -> None:
 
 def test_report_is_clean_only_without_stops_and_unknowns() -> None:
     report = run_preflight()
-    unknown = dict.fromkeys((item.finding.check for item in report.problems), "checked manually")
+    unknown = dict.fromkeys((item.check for item in report.findings), "checked manually")
     assert not report.is_clean and run_preflight(waive=unknown).is_clean
     del unknown["clock"]
     assert not run_preflight(waive=unknown).is_clean
@@ -450,15 +454,15 @@ def test_remediation_files_fix_their_findings() -> None:
 def test_unreachable_control_plane_gives_one_finding() -> None:
     dead = node("cp-2", "10.0.0.12")
     dead["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    problems = [item for item in run_preflight(CP, dead).problems if "cp-2" in str(item.finding)]
-    assert [(item.severity, item.finding.check) for item in problems] == [(Severity.UNKNOWN, "nodes")]
+    problems = [item for item in run_preflight(CP, dead).findings if "cp-2" in str(item)]
+    assert [(item.severity, item.check) for item in problems] == [(Severity.UNKNOWN, "nodes")]
     assert findings_of(run_preflight(CP, dead, waive={"nodes@cp-2": "decommissioned"}), "nodes") == []
 
 
 def test_running_flags_take_precedence_over_cluster_configuration() -> None:
     stale: dict[str, Any] = {"apiServer__extraArgs": arguments(oidc_ca_file="/etc/ca.pem")}
     assert findings_of(run_preflight(api_server("--token-auth-file=/etc/tokens"), **stale), "settings") == [
-        "stop 1.yaml: --token-auth-file: /etc/tokens is a host path that does not exist on Talos"
+        "error 1.yaml: --token-auth-file: /etc/tokens is a host path that does not exist on Talos"
     ]
 
 
@@ -529,7 +533,7 @@ def test_volume_that_is_pinned_to_a_kubeadm_machine_blocks(source: str, key: str
     terms = [{"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}]
     spec = {source: {}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
     report = run_preflight(CP, worker, {"kind": "PersistentVolume", "metadata": {"name": "a"}, "spec": spec})
-    lost = "stop 3.yaml: PersistentVolume/a: the data is on the disk of node-1 and would be lost"
+    lost = "error 3.yaml: PersistentVolume/a: the data is on the disk of node-1 and would be lost"
     assert findings_of(report, "local-volume") == [lost] * is_lost
 
 
@@ -555,7 +559,7 @@ def test_cluster_under_cluster_api_must_be_paused() -> None:
     for item in nodes:
         names = {"cluster.x-k8s.io/cluster-name": "blue", "cluster.x-k8s.io/cluster-namespace": "tenants"}
         item["metadata"]["annotations"] = names
-    (finding,) = [item for item in run_preflight(*nodes).with_severity(Severity.STOP) if item.check == "cluster-api"]
+    (finding,) = [item for item in run_preflight(*nodes).with_severity(Severity.ERROR) if item.check == "cluster-api"]
     assert "kubectl -n tenants patch clusters.cluster.x-k8s.io blue" in finding.hint
 
 

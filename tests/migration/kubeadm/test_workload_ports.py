@@ -25,8 +25,8 @@ def problems(stack: Any, *objects: object) -> list[str]:
     target = MigrationTarget.of(load(stack), now) if stack else MigrationTarget(MIGRATION_TALOS, now)
     texts = {f"{number}.yaml": json.dumps(item) for number, item in enumerate(objects)}
     report = preflight(read_texts({"kubeadm.yaml": configuration(), **texts}), target, {})
-    matches = (item for item in report.problems if item.finding.check in ("service-ports", "host-ports"))
-    return [f"{item.severity}: {item.finding.message}" for item in matches]
+    matches = (item for item in report.findings if item.check in ("service-ports", "host-ports"))
+    return [f"{item.severity}: {item.message}" for item in matches]
 
 
 def on_openstack(**platform: object) -> Any:
@@ -45,7 +45,7 @@ def test_node_ports_are_named_before_there_is_a_stack() -> None:
 
 def test_node_port_without_a_security_group_blocks() -> None:
     assert problems(on_openstack(), SERVICE) == [
-        "stop: has the NodePort 30443/tcp, which no security group of the Talos workers admits"
+        "error: has the NodePort 30443/tcp, which no security group of the Talos workers admits"
     ]
     assert problems(on_openstack() | {"firewall": OPEN_FIREWALL}, SERVICE) == []
 
@@ -87,7 +87,7 @@ def test_firewall_blocks_node_ports_unless_cilium_replaces_kube_proxy() -> None:
     assert problems(stack, SERVICE) == []
     assert problems(stack | {"firewall": FIREWALL}, SERVICE, cilium) == []
     assert problems(stack | {"firewall": FIREWALL}, SERVICE, cilium, daemon_set("kube-proxy")) == [
-        "stop: has the NodePort 30443/tcp, which the firewall of the Talos nodes blocks"
+        "error: has the NodePort 30443/tcp, which the firewall of the Talos nodes blocks"
     ]
 
 
@@ -115,5 +115,5 @@ def test_host_port_behind_the_firewall_is_a_warning_outside_kube_system(namespac
 def test_firewall_rule_for_tcp_does_not_open_a_udp_port() -> None:
     service = SERVICE | {"spec": {"ports": [{"nodePort": 30053, "protocol": "UDP"}]}}
     assert problems(valid("kubeadm") | {"firewall": OPEN_FIREWALL}, service) == [
-        "stop: has the NodePort 30053/udp, which the firewall of the Talos nodes blocks"
+        "error: has the NodePort 30053/udp, which the firewall of the Talos nodes blocks"
     ]

@@ -2,42 +2,48 @@
 
 import argparse
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from itertools import chain
-
 from talos_stacks.cli.commands.doctor.backend import check_backend
 from talos_stacks.cli.commands.doctor.bmcs import check_bmcs
 from talos_stacks.cli.commands.doctor.deployed_nodes import check_deployed_cluster
 from talos_stacks.cli.commands.doctor.hardware import check_hardware
-from talos_stacks.cli.commands.doctor.machine import (
-    check_language_host,
-    check_namespaces,
-    check_plugins,
-    check_pulumi,
-    check_tools,
-    check_virtualenv,
-)
-from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes
+from talos_stacks.cli.commands.doctor.machine import check_language_host
+from talos_stacks.cli.commands.doctor.machine import check_namespaces
+from talos_stacks.cli.commands.doctor.machine import check_plugins
+from talos_stacks.cli.commands.doctor.machine import check_pulumi
+from talos_stacks.cli.commands.doctor.machine import check_tools
+from talos_stacks.cli.commands.doctor.machine import check_virtualenv
+from talos_stacks.cli.commands.doctor.network import check_ca_bundle
+from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
+from talos_stacks.cli.commands.doctor.network import check_nodes
 from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
-from talos_stacks.cli.options import (
-    Parsers,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    named_stack,
-    resolve_project,
-)
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.cli.deployed.program_topology import export_if_possible
+from talos_stacks.cli.deployed.program_topology import with_program_topology
+from talos_stacks.cli.options import Parsers
+from talos_stacks.cli.options import add_command
+from talos_stacks.cli.options import add_output_option
+from talos_stacks.cli.options import add_stack_option
+from talos_stacks.cli.options import named_stack
+from talos_stacks.cli.options import resolve_project
+from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.cli.output.terminal import print_json
+from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.project import stack_names
+from talos_stacks.cli.commands.doctor.results import failure
+from talos_stacks.cli.commands.doctor.results import notice
+from talos_stacks.cli.commands.doctor.results import passed
+from talos_stacks.findings import Finding
+from talos_stacks.findings import Severity
 
 _CHECKS = (
     check_pulumi,
@@ -56,7 +62,7 @@ _CHECKS = (
     check_platform,
     check_deployed_cluster,
 )
-"""Functions that yield diagnoses. They run concurrently, and are reported in this order."""
+"""Functions that yield findings. They run concurrently, and are reported in this order."""
 _ABOUT = """Check the tools, the state backend, the secrets and the connections that an update needs. Nothing is
 changed. Use `check` to validate the stack file itself.
 
@@ -83,7 +89,12 @@ exit codes:
   0  ready for an update
   1  the stack file is invalid; see stderr
   2  a check failed; the lines with ✗ include the fix"""
-_MARKS = {"good": ("✓", "green"), "notice": ("!", "yellow"), "bad": ("✗", "red")}
+_STATES = {
+    Severity.PASSED: ("good", "✓", "green"),
+    Severity.WARNING: ("notice", "!", "yellow"),
+    Severity.ERROR: ("bad", "✗", "red"),
+}
+"""The ``state`` in the JSON output, the mark and its color."""
 
 
 def add(parsers: Parsers) -> None:
@@ -109,24 +120,29 @@ def run(options: argparse.Namespace) -> int:
     results.insert(0, _describe_selection(name, names))
     if options.output == "json":
         print_json(
-            [with_deprecated_keys(asdict(result), what="name", says="message", cure="hint") for result in results]
+            [with_deprecated_keys(_to_json(result), what="name", says="message", cure="hint") for result in results]
         )
     else:
         _print_results(results)
-    return 2 if any(result.state == "bad" for result in results) else 0
+    return 2 if any(result.severity is Severity.ERROR for result in results) else 0
 
 
-def _describe_selection(name: str | None, names: Sequence[str]) -> Diagnosis:
+def _describe_selection(name: str | None, names: Sequence[str]) -> Finding:
     if name:
-        return Diagnosis("stack file", "good", f"Pulumi.{name}.yaml")
+        return passed("stack file", f"Pulumi.{name}.yaml")
     hint = f"name one with --stack: {', '.join(names)}" if names else "create one with `talos-stacks new`"
-    return Diagnosis("stack file", "notice", "none is selected, so no secret, machine or platform is checked", hint)
+    return notice("stack file", "none is selected, so no secret, machine or platform is checked", hint)
 
 
-def _print_results(results: Sequence[Diagnosis]) -> None:
-    width = max(len(result.name) for result in results)
+def _to_json(finding: Finding) -> dict[str, str]:
+    state, _, _ = _STATES[finding.severity]
+    return {"name": finding.check, "state": state, "message": finding.message, "hint": finding.hint}
+
+
+def _print_results(results: Sequence[Finding]) -> None:
+    width = max(len(result.check) for result in results)
     for result in results:
-        mark, color = _MARKS[result.state]
-        print_result(f"{colorize(mark, color)} {result.name.ljust(width)}  {result.message}", hanging=width + 4)
+        _, mark, color = _STATES[result.severity]
+        print_result(f"{colorize(mark, color)} {result.check.ljust(width)}  {result.message}", hanging=width + 4)
         for line in result.hint.splitlines():
             print_result(f"  {' ' * width}  {line}", hanging=0)

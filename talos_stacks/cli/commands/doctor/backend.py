@@ -2,67 +2,72 @@
 
 import json
 from collections.abc import Iterator
-
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
-from talos_stacks.cli.deployed.backend import pulumi_executable, run_in_project, secret_config
+from talos_stacks.cli.commands.doctor.results import CheckTarget
+from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.backend import run_in_project
+from talos_stacks.cli.deployed.backend import secret_config
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.organization import qualify
-from talos_stacks.engine.stack import PulumiStack, project_name
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack import project_name
 from talos_stacks.engine.stack_errors import explain_other_organization
-from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools import find_tool
 from talos_stacks.findings import plural
 from talos_stacks.project import is_simulated
 from talos_stacks.topology.platforms import platform_secrets
+from talos_stacks.cli.commands.doctor.results import failure
+from talos_stacks.cli.commands.doctor.results import notice
+from talos_stacks.cli.commands.doctor.results import passed
+from talos_stacks.findings import Finding
+from talos_stacks.findings import Severity
 
-
-def check_backend(subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_backend(subject: CheckTarget) -> Iterator[Finding]:
     """Check that the user is logged in, the stack exists and its secrets can be decrypted."""
     if find_tool(PULUMI) is None:
-        yield Diagnosis("backend", "notice", "not checked, because pulumi is not installed yet")
+        yield notice("backend", "not checked, because pulumi is not installed yet")
         return
     result = run_in_project(subject.folder, "whoami", "--json")
     if result.returncode:
         lines = result.stderr.strip().splitlines() or ["no error message"]
         hint = "run `talos-stacks pulumi login s3://BUCKET`, with the bucket's credentials in the environment"
-        yield Diagnosis("backend", "bad", lines[-1].removeprefix("error: "), hint)
+        yield failure("backend", lines[-1].removeprefix("error: "), hint)
         return
     url = str(json.loads(result.stdout)["url"]).partition("?")[0]
     if is_simulated():
-        yield Diagnosis("backend", "good", f"the lab has its own state in {url}")
+        yield passed("backend", f"the lab has its own state in {url}")
     elif url.startswith("file:"):
         message = f"{url} is local to this machine, so colleagues and pipelines cannot see the state"
-        yield Diagnosis(
-            "backend", "notice", message, "for a production cluster, run `talos-stacks pulumi login s3://BUCKET`"
-        )
+        yield notice("backend", message, "for a production cluster, run `talos-stacks pulumi login s3://BUCKET`")
     else:
-        yield Diagnosis("backend", "good", url)
+        yield passed("backend", url)
     if subject.stack:
         stack = _check_stack(subject, subject.stack.name)
         yield stack
-        yield from _check_secrets(subject, subject.stack, can_be_read=stack.state == "good")
+        yield from _check_secrets(subject, subject.stack, can_be_read=stack.severity is Severity.PASSED)
 
 
-def _check_stack(subject: CheckTarget, name: str) -> Diagnosis:
+def _check_stack(subject: CheckTarget, name: str) -> Finding:
     if elsewhere := explain_other_organization(PulumiStack(pulumi_executable(), name, subject.folder)):
         problem, _, hint = elsewhere.partition("; ")
-        return Diagnosis("stack", "bad", problem, hint)
+        return failure("stack", problem, hint)
     result = run_in_project(subject.folder, "stack", "ls", "--json", "--project", project_name(subject.folder))
     if result.returncode:
         message = "the state of at least one stack cannot be read"
-        return Diagnosis("stack", "bad", message, f"run `talos-stacks recover --stack {name}` to list its backups")
+        return failure("stack", message, f"run `talos-stacks recover --stack {name}` to list its backups")
     stacks = {entry["name"]: entry for entry in json.loads(result.stdout)}
     entry = stacks.get(qualify(name)) or stacks.get(name)  # Pulumi omits the default organization
     if entry is None:
         command = address_command(f"talos-stacks pulumi stack init {name}")
         hint = f"log in to its backend, or only if the cluster is new: {command}"
-        return Diagnosis("stack", "bad", f"the backend has no stack {name}", hint)
+        return failure("stack", f"the backend has no stack {name}", hint)
     count = entry.get("resourceCount")
-    return Diagnosis("stack", "good", f"{name}, {plural(count, 'resource') if count else 'not deployed yet'}")
+    return passed("stack", f"{name}, {plural(count, 'resource') if count else 'not deployed yet'}")
 
 
-def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool) -> Iterator[Diagnosis]:
+def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool) -> Iterator[Finding]:
     """Check that the platform's secrets are set, and that all secrets can be decrypted."""
     kind = subject.topology.platform.kind if subject.topology else ""
     required = platform_secrets(subject.topology) if subject.topology else ()
@@ -70,13 +75,13 @@ def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool)
     for name in missing:
         message = f"{name} is missing, and the platform {kind} needs it"
         command = address_command(f"talos-stacks pulumi config set --secret {name} --stack {stack.name}")
-        yield Diagnosis("secrets", "bad", message, command)
+        yield failure("secrets", message, command)
     if not can_be_read:
         return
     try:
         count = len(secret_config(stack))
     except CliError as error:
-        yield Diagnosis("secrets", "bad", str(error))
+        yield failure("secrets", str(error))
     else:
         if not missing:
-            yield Diagnosis("secrets", "good", f"{count} in the stack file can be decrypted")
+            yield passed("secrets", f"{count} in the stack file can be decrypted")

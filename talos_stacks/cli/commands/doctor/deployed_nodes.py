@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterator
 
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.commands.doctor.workload import check_workload
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import running_configs, state
@@ -36,7 +36,7 @@ _UNFINISHED = "unfinished work"
 _CILIUM = "Cilium"
 
 
-def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_deployed_cluster(subject: CheckTarget) -> Iterator[Finding]:
     """Call each deployed node with the stack's credentials, and then check the workload."""
     if subject.stack is None or subject.topology is None or find_tool(PULUMI) is None:
         return
@@ -45,7 +45,7 @@ def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
     except state.NotDeployedError:
         return
     except CliError:  # `check_backend` reports why
-        yield Diagnosis(_NAME, "notice", "not checked: the stack has no readable state")
+        yield notice(_NAME, "not checked: the stack has no readable state")
         return
     use_routes(subject.topology)
     try:
@@ -56,20 +56,20 @@ def check_deployed_cluster(subject: CheckTarget) -> Iterator[Diagnosis]:
             yield from _check_cilium(subject.prepared, deployed)
     except CliError as error:
         message, _, hint = str(error).partition("\n")
-        yield Diagnosis(_NAME, "bad", message, hint)
+        yield failure(_NAME, message, hint)
 
 
-def _check_open_records(topology: Topology, deployed: DeployedState) -> Iterator[Diagnosis]:
+def _check_open_records(topology: Topology, deployed: DeployedState) -> Iterator[Finding]:
     """These are notices, because the next update is often their repair."""
     records = find_open_records(deployed, topology)
     if isinstance(records, Unknown):
-        yield Diagnosis(_UNFINISHED, "notice", "not checked: the Kubernetes API is unreachable")
+        yield notice(_UNFINISHED, "not checked: the Kubernetes API is unreachable")
         return
     for record in combine_per_node(records):
-        yield Diagnosis(_UNFINISHED, "notice", f"{record.node}: {record.cause}", record.way_out)
+        yield notice(_UNFINISHED, f"{record.node}: {record.cause}", record.way_out)
 
 
-def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Diagnosis]:
+def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Finding]:
     nodes = [node for node in topology.nodes if node.name in deployed.nodes]
     if not nodes:
         return
@@ -78,7 +78,7 @@ def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Diagno
     answers = running_configs.fetch_at_either_address(nodes, moving, accepted_credentials(nodes, deployed))
     failed = [answer for answer in answers if answer.error and not answer.in_maintenance]
     if not failed:
-        yield Diagnosis(_NAME, "good", f"{len(nodes)} of {len(nodes)} deployed nodes answer")
+        yield passed(_NAME, f"{len(nodes)} of {len(nodes)} deployed nodes answer")
         return
     names = join_names([answer.node.name for answer in failed], limit=5)
     message = f"{len(failed)} of {len(nodes)} deployed nodes do not answer: {names}"
@@ -86,33 +86,31 @@ def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Diagno
     if len(failed) == len(nodes):
         hint = with_local_network_hint(hint)
     is_expected = len(failed) < len(nodes) and all(answer.node.hold for answer in failed)
-    yield Diagnosis(_NAME, "notice" if is_expected else "bad", message, hint)
+    yield notice(_NAME, message, hint) if is_expected else failure(_NAME, message, hint)
 
 
-def _check_cilium(prepared: PreparedStack | None, deployed: DeployedState) -> list[Diagnosis]:
+def _check_cilium(prepared: PreparedStack | None, deployed: DeployedState) -> list[Finding]:
     """Compare the settings of the Cilium that runs, which Argo CD or Flux may have installed, with the stack file."""
     if prepared is None or not deployed.admin_kubeconfig or prepared.plan.topology.network.cni != "none":
         return []
     return asyncio.run(diagnose_cilium(prepared.plan, deployed.credentials))
 
 
-async def diagnose_cilium(plan: Plan, credentials: Credentials) -> list[Diagnosis]:
-    """Return what `check` would find with the cluster's cilium-config. A cluster without it gets no diagnosis."""
+async def diagnose_cilium(plan: Plan, credentials: Credentials) -> list[Finding]:
+    """Return what `check` would find with the cluster's cilium-config. A cluster without it gets no result."""
     control_planes = [NodeRef.of(node) for node in plan.topology.controlplanes]
     try:
         async with any_api(control_planes, credentials, ONE_TRY) as client:
             cilium = CiliumSettings.first_in(await find_in_any_namespace(client, CONFIG_MAP))
     except (NotReady, KubernetesError):
-        return [
-            Diagnosis(_CILIUM, "notice", f"not checked: the Kubernetes API does not say whether {CONFIG_MAP} exists")
-        ]
+        return [notice(_CILIUM, f"not checked: the Kubernetes API does not say whether {CONFIG_MAP} exists")]
     if cilium is None:
         return []
     findings = merge_by_node(
         finding for finding in _compare_cilium(plan, cilium) if not is_waived(plan.topology, finding)
     )
-    notices = [_notice(finding) for finding in findings]
-    return notices or [Diagnosis(_CILIUM, "good", f"the settings in {CONFIG_MAP} fit the stack file")]
+    notices = [_describe_mismatch(finding) for finding in findings]
+    return notices or [passed(_CILIUM, f"the settings in {CONFIG_MAP} fit the stack file")]
 
 
 def _compare_cilium(plan: Plan, cilium: CiliumSettings) -> Iterator[Finding]:
@@ -123,6 +121,6 @@ def _compare_cilium(plan: Plan, cilium: CiliumSettings) -> Iterator[Finding]:
                 yield Finding(Location(nodes=(final.node.name,)), mismatch.message, mismatch.hint, check=check)
 
 
-def _notice(finding: Finding) -> Diagnosis:
+def _describe_mismatch(finding: Finding) -> Finding:
     nodes = join_names(finding.location.nodes, limit=3)
-    return Diagnosis(_CILIUM, "notice", f"{nodes}: {finding.message}", finding.hint)
+    return notice(_CILIUM, f"{nodes}: {finding.message}", finding.hint)

@@ -2,28 +2,36 @@
 
 import asyncio
 from collections.abc import Iterator
-
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
-from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.clients.talos import Client
+from talos_stacks.clients.talos import TalosError
 from talos_stacks.core import tokens
-from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools import find_tool
 from talos_stacks.findings import plural
-from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit
+from talos_stacks.lifecycle.inspection.fit import REJECTED
+from talos_stacks.lifecycle.inspection.fit import Fit
+from talos_stacks.lifecycle.inspection.fit import check_fit
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
-from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_markers
+from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.cli.commands.doctor.results import failure
+from talos_stacks.cli.commands.doctor.results import notice
+from talos_stacks.cli.commands.doctor.results import passed
+from talos_stacks.findings import Finding
 
 _CONCURRENCY = 64
 _TIMEOUT_SECONDS = 5.0
 
 
-def check_hardware(subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_hardware(subject: CheckTarget) -> Iterator[Finding]:
     """Run the hardware check of `up` on each machine in maintenance mode."""
     prepared = subject.prepared
     if prepared is None or prepared.plan.topology.platform.kind != "bare-metal":
@@ -31,17 +39,17 @@ def check_hardware(subject: CheckTarget) -> Iterator[Diagnosis]:
     try:
         results = asyncio.run(_check_all(prepared, new_nodes(prepared)))
     except InventoryError as error:
-        results = [[Diagnosis("hardware", "bad", str(error))]]
-    yield from (diagnosis for result in results for diagnosis in result)
+        results = [[failure("hardware", str(error))]]
+    yield from (finding for result in results for finding in result)
     if good := results.count([]):
-        yield Diagnosis("hardware", "good", f"the disks and links of {plural(good, 'new machine')} fit")
+        yield passed("hardware", f"the disks and links of {plural(good, 'new machine')} fit")
 
 
-async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagnosis]]:
+async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Finding]]:
     topology, slots = prepared.plan.topology, asyncio.Semaphore(_CONCURRENCY)
     recorded = RecordedMachines(prepared.file.folder, prepared.file.name, topology)
 
-    async def check(node: Node) -> list[Diagnosis] | None:
+    async def check(node: Node) -> list[Finding] | None:
         async with slots, Client(str(node.address), None, name=node.name, timeout=_TIMEOUT_SECONDS) as client:
             try:
                 await client.version()
@@ -49,11 +57,11 @@ async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagno
                 return None
             config = prepared.without_secrets(node)
             if config is None:
-                return [Diagnosis("hardware", "notice", f"{node.name}: only `up` can check it, with its secrets")]
+                return [notice("hardware", f"{node.name}: only `up` can check it, with its secrets")]
             try:
                 if other := await recorded.mismatch(client, node):
                     message = f"{node.name}: expected {other.waiting_for}, but found {other.seen}"
-                    return [Diagnosis("hardware", "bad", message, other.hint)]
+                    return [failure("hardware", message, other.hint)]
                 is_new = node.name in new
                 reinstalls = is_new and bmc_of(node) is not None
                 fit = await check_fit(
@@ -61,7 +69,7 @@ async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagno
                 )
                 return list(_diagnose(node, fit, config))
             except TalosError as error:
-                return [Diagnosis("hardware", "notice", f"not checked: {error}")]
+                return [notice("hardware", f"not checked: {error}")]
 
     results = await asyncio.gather(*map(check, topology.nodes))
     return [result for result in results if result is not None]
@@ -80,10 +88,11 @@ def new_nodes(prepared: PreparedStack) -> set[str]:
     return {node.name for node in topology.nodes if str(node.address) not in configured}
 
 
-def _diagnose(node: Node, fit: Fit, config: str) -> Iterator[Diagnosis]:
+def _diagnose(node: Node, fit: Fit, config: str) -> Iterator[Finding]:
     """A fault that a placeholder may have caused is only a notice. The last one lists the hardware."""
     for fault in fit.faults:
         message = f"{node.name}: {fault.subject}: {fault.problem}"
         is_certain = fault.blocks and not has_placeholder(config if fault.subject == REJECTED else message)
         hint = "\n".join([fault.hint, *(fit.describe_hardware() if fault is fit.faults[-1] else ())])
-        yield Diagnosis("hardware", "bad" if is_certain else "notice", with_all_markers(message), hint)
+        report = failure if is_certain else notice
+        yield report("hardware", with_all_markers(message), hint)

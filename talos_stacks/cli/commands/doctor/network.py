@@ -6,54 +6,61 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import parsedate_to_datetime
-
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
-from talos_stacks.cli.deployed import running_configs, state
+from talos_stacks.cli.commands.doctor.results import CheckTarget
+from talos_stacks.cli.deployed import running_configs
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.macos_hints import GUIDE, is_macos, with_local_network_hint
-from talos_stacks.clients.image_factory import FactoryError, read_date
+from talos_stacks.cli.macos_hints import GUIDE
+from talos_stacks.cli.macos_hints import is_macos
+from talos_stacks.cli.macos_hints import with_local_network_hint
+from talos_stacks.clients.image_factory import FactoryError
+from talos_stacks.clients.image_factory import read_date
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools import find_tool
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.topology import IMAGE_FACTORY, Node
+from talos_stacks.topology import IMAGE_FACTORY
+from talos_stacks.topology import Node
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.cli.commands.doctor.results import failure
+from talos_stacks.cli.commands.doctor.results import notice
+from talos_stacks.cli.commands.doctor.results import passed
+from talos_stacks.findings import Finding
 
 _TIMEOUT_SECONDS = 5.0
 _MAX_SKEW_SECONDS = 60.0
 """With a clock that is minutes off, object stores reject requests and new certificates may not be valid yet."""
 
 
-def check_factory_and_clock(subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_factory_and_clock(subject: CheckTarget) -> Iterator[Finding]:
     """Check that the Image Factory is reachable, as every update needs it, and compare the clock with its Date."""
     url = str(subject.topology.image_factory) if subject.topology else IMAGE_FACTORY
     try:
         date = read_date(url, timeout=_TIMEOUT_SECONDS)
     except FactoryError as error:
         message = f"cannot reach {url}: {error}"
-        yield Diagnosis(
-            "image factory", "bad", message, "allow this machine to reach it, or set another in imageFactory"
-        )
+        yield failure("image factory", message, "allow this machine to reach it, or set another in imageFactory")
         return
-    yield Diagnosis("image factory", "good", url)
+    yield passed("image factory", url)
     if not date:
         return
     skew = time.time() - parsedate_to_datetime(date).timestamp()
     if abs(skew) > _MAX_SKEW_SECONDS:
         message = f"is {abs(skew):.0f} s {'ahead of' if skew > 0 else 'behind'} the clock of {url}"
-        yield Diagnosis("clock", "bad", message, "set the clock; certificates and signed requests depend on it")
+        yield failure("clock", message, "set the clock; certificates and signed requests depend on it")
     else:
-        yield Diagnosis("clock", "good", "accurate to within a minute")
+        yield passed("clock", "accurate to within a minute")
 
 
-def check_ca_bundle(_: CheckTarget) -> Iterator[Diagnosis]:
+def check_ca_bundle(_: CheckTarget) -> Iterator[Finding]:
     """Note that the other checks of a Mac trust a bundle which the providers do not read."""
     if is_macos() and os.environ.get("SSL_CERT_FILE"):
         message = "not checked: whether the providers trust the CAs in SSL_CERT_FILE, which they ignore on macOS"
-        yield Diagnosis("CAs", "notice", message, f"add each private CA to the keychain too ({GUIDE})")
+        yield notice("CAs", message, f"add each private CA to the keychain too ({GUIDE})")
 
 
-def check_nodes(subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_nodes(subject: CheckTarget) -> Iterator[Finding]:
     """Check that bare-metal nodes accept connections on the Talos API port. One with a BMC may be powered off."""
     topology = subject.topology
     if topology is None or topology.platform.kind != "bare-metal":
@@ -66,11 +73,11 @@ def check_nodes(subject: CheckTarget) -> Iterator[Diagnosis]:
         names = join_names(unreachable, limit=5)
         message = f"{len(unreachable)} of {len(nodes)} are unreachable on port {TALOS_API_PORT}: {names}"
         hint = with_local_network_hint("boot them from a Talos image, and check the network path to them")
-        yield Diagnosis("machines", "bad", message, hint)
+        yield failure("machines", message, hint)
     elif nodes:
         which = "" if len(nodes) == len(topology.nodes) else " without a BMC"
         through = f", {len(proxied)} of them through a Talos endpoint" if proxied else ""
-        yield Diagnosis("machines", "good", f"all {len(nodes)}{which} are reachable{through}")
+        yield passed("machines", f"all {len(nodes)}{which} are reachable{through}")
 
 
 def _proxied_nodes(subject: CheckTarget, nodes: list[Node]) -> list[Node]:

@@ -5,19 +5,20 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, ip_network
 
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.results import CheckTarget, notice
+from talos_stacks.findings import Finding
 
 _PULUMI_ADDRESS = IPv4Address("127.0.0.1")
 
 
-def check_proxy(subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_proxy(subject: CheckTarget) -> Iterator[Finding]:
     """Report variables that divert the connection from the program to Pulumi."""
     if variable := _pulumi_proxy(os.environ):
         problem = (
             f"{variable} sends the program to Pulumi through a proxy: `talos-stacks up` works, plain `pulumi` does not"
         )
         exceptions = "no_grpc_proxy" if "no_grpc_proxy" in os.environ else "no_proxy"
-        yield Diagnosis("proxy", "notice", problem, f"add {_PULUMI_ADDRESS} to {exceptions}, in lowercase")
+        yield notice("proxy", problem, f"add {_PULUMI_ADDRESS} to {exceptions}, in lowercase")
 
 
 def _pulumi_proxy(environment: Mapping[str, str]) -> str | None:

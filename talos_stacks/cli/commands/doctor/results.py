@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal
 
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import Finding, Location, Severity
 from talos_stacks.topology import Topology
 
 
@@ -20,11 +20,16 @@ class CheckTarget:
     """The rendered stack, with throwaway secrets."""
 
 
-@dataclass(frozen=True)
-class Diagnosis:
-    """The result of one check. A notice does not block an update. ``hint`` is the fix for a problem."""
+def passed(check: str, message: str) -> Finding:
+    """Return the result of a check that has found nothing."""
+    return Finding(Location(), message, "", check=check, severity=Severity.PASSED)
 
-    name: str
-    state: Literal["good", "notice", "bad"]
-    message: str
-    hint: str = ""
+
+def notice(check: str, message: str, hint: str = "") -> Finding:
+    """Return a result that does not block an update."""
+    return Finding(Location(), message, hint, check=check, severity=Severity.WARNING)
+
+
+def failure(check: str, message: str, hint: str = "") -> Finding:
+    """Return a result that blocks an update."""
+    return Finding(Location(), message, hint, check=check)

@@ -15,13 +15,13 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_progres
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
+from talos_stacks.findings import Severity
 from talos_stacks.migration.kubeadm.preflight import (
     CHECKS,
     TOKEN_FILE,
     MigrationTarget,
     PreflightCluster,
     Report,
-    Severity,
     preflight,
     read_token,
     remediation_files,
@@ -85,10 +85,11 @@ exit codes:
   1  error; nothing was checked, see stderr
   2  there are blockers or unknowns"""
 _TITLES = {
-    Severity.STOP: ("blockers", "red"),
+    Severity.ERROR: ("blockers", "red"),
     Severity.UNKNOWN: ("unknown", "red"),
     Severity.WARNING: ("warnings", "yellow"),
 }
+_JSON_SEVERITIES = {Severity.ERROR: "stop", Severity.UNKNOWN: "unknown", Severity.WARNING: "warning"}
 
 
 def add(parsers: Parsers) -> None:
@@ -158,8 +159,8 @@ def format_report(report: Report) -> Iterator[str]:
 
 def _to_json(report: Report) -> dict[str, Any]:
     problems = [
-        {"severity": str(problem.severity), "about": problem.subject or None, **finding_json(problem.finding)}
-        for problem in report.problems
+        {"severity": _JSON_SEVERITIES[finding.severity], "about": finding.subject or None, **finding_json(finding)}
+        for finding in report.findings
     ]
     waived = [{**finding_json(waiver.finding), "reason": waiver.reason} for waiver in report.waived]
     return {"clean": report.is_clean, "findings": problems, "waived": waived}

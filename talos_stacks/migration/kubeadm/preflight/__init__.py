@@ -12,7 +12,7 @@ from talos_stacks.migration.kubeadm.preflight.checks import (
 )
 from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.remediations import TOKEN_FILE, read_token, remediation_files
-from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity
+from talos_stacks.migration.kubeadm.preflight.report import Report
 
 __all__ = [
     "CHECKS",
@@ -20,9 +20,7 @@ __all__ = [
     "TOKEN_FILE",
     "MigrationTarget",
     "PreflightCluster",
-    "Problem",
     "Report",
-    "Severity",
     "offline_findings",
     "preflight",
     "read_token",

@@ -1,24 +1,31 @@
 """Check for workloads that break on Talos or block a drain: anonymous probes and disruption budgets."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from collections.abc import Mapping
 from typing import Any
-
 from talos_stacks.clients.kubernetes.budgets import has_unhealthy_pods
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import show
 from talos_stacks.migration.kubeadm.kube_vip import find_kube_vip
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
+from talos_stacks.migration.kubeadm.preflight.cluster import Workload
+from talos_stacks.migration.kubeadm.preflight.cluster import location_of
+from talos_stacks.migration.kubeadm.preflight.cluster import name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT
+from talos_stacks.migration.kubeadm.preflight.report import blocker
+from talos_stacks.migration.kubeadm.preflight.report import unknown
+from talos_stacks.migration.kubeadm.preflight.report import warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
+from talos_stacks.findings import Finding
 
 _HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
 _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def check_probes(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_probes(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find pods that call an API server's health endpoints without credentials."""
     if _sets_anonymous_auth(cluster):
         return
@@ -31,7 +38,7 @@ def check_probes(cluster: PreflightCluster) -> Iterator[Problem]:
                 yield blocker(location, message, hint, name_of(workload.source))
 
 
-def check_endpoint_health(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_endpoint_health(cluster: PreflightCluster) -> Iterator[Finding]:
     """Report that the load balancer's health check cannot be inspected from inside the cluster."""
     config = cluster.configuration
     has_own_holder = not all(map(is_local_proxy, cluster.other_pods))
@@ -63,7 +70,7 @@ def _probes_anonymously(container: Mapping[str, Any]) -> bool:
     return bool(_HEALTH_URL.search(text)) and not _CREDENTIALS.search(text)
 
 
-def check_budgets(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_budgets(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find PodDisruptionBudgets that allow no eviction. The drain decides about one whose pods are healthy."""
     if not cluster.has_kind("PodDisruptionBudget"):
         hint = "pass the output of `kubectl get pdb -A -o yaml`, or --kubeconfig; waive this if there are none"

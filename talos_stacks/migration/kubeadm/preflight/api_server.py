@@ -5,12 +5,12 @@ from dataclasses import dataclass, replace
 
 from cryptography import x509
 
-from talos_stacks.findings import Location, join_names
+from talos_stacks.findings import Finding, Location, Severity, join_names
 from talos_stacks.migration.kubeadm import encryption
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import CERTIFICATE
 from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker, unknown
+from talos_stacks.migration.kubeadm.preflight.report import blocker, unknown
 
 _LOCAL = ("127.0.0.1", "localhost")
 _API_SERVER_SAN = "kubernetes.default.svc"
@@ -39,7 +39,7 @@ class _Certificate:
         return join_names(name for name in _LOCAL if name not in self.names)
 
 
-def check_certificates(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_certificates(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find API server certificates that fail through KubePrism, which nodes reach at 127.0.0.1 or localhost."""
     provided = _provided_certificates(cluster)
     for certificate in provided:
@@ -52,7 +52,7 @@ def check_certificates(cluster: PreflightCluster) -> Iterator[Problem]:
         yield _check_cert_sans(cluster, unchecked)
 
 
-def _check_cert_sans(cluster: PreflightCluster, unchecked: list[InspectedMachine]) -> Problem:
+def _check_cert_sans(cluster: PreflightCluster, unchecked: list[InspectedMachine]) -> Finding:
     """Fall back on ``certSANs``. kubeadm adds the local names to a certificate only if they are listed there."""
     config = cluster.configuration
     location, owners = config.location("apiServer", "certSANs"), join_names(unchecked) or "the control plane nodes"
@@ -95,15 +95,15 @@ def _owner(cluster: PreflightCluster, certificate: _Certificate) -> str:
     return next((node.name for node in cluster.control_planes if {node.name, node.address} & certificate.names), "")
 
 
-def check_encryption_keys(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_encryption_keys(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find encryption at rest that the Talos API servers cannot decrypt."""
     for argument in cluster.arguments("apiServer").get("encryption-provider-config", ()):
         out = ConversionBuilder({})
         encryption.convert(cluster, argument, cluster.plan.talos, out)
         for finding in out.unsupported:
             if cluster.first("EncryptionConfiguration"):
-                yield Problem(Severity.STOP, finding)
+                yield finding
             elif cluster.plan.topology:
-                yield Problem(Severity.UNKNOWN, replace(finding, hint=_KEYS_HINT))
+                yield replace(finding, hint=_KEYS_HINT, severity=Severity.UNKNOWN)
             else:
-                yield Problem(Severity.UNKNOWN, finding)
+                yield replace(finding, severity=Severity.UNKNOWN)

@@ -2,14 +2,15 @@
 
 from collections.abc import Iterator
 
+from talos_stacks.findings import Finding
 from talos_stacks.migration.kubeadm.preflight.cilium import agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
+from talos_stacks.migration.kubeadm.preflight.report import blocker, warning
 
 _AGENT = "calico-node"
 
 
-def check_ports(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_ports(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find Calico agents whose traffic the stack's firewall or security groups would drop."""
     is_blocked = cluster.plan.opens_only_cilium_ports
     for agent in agents(cluster, _AGENT) if is_blocked is not False else ():

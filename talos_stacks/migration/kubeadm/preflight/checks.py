@@ -1,37 +1,50 @@
 """The list of preflight checks, and the functions that run them."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-
+from collections.abc import Callable
+from collections.abc import Iterable
+from collections.abc import Iterator
+from collections.abc import Mapping
+from collections.abc import Sequence
+from dataclasses import dataclass
+from dataclasses import replace
 from talos_stacks.clients.kubernetes.nodes import ZONE_LABEL
-from talos_stacks.findings import Finding, Location, join_names
+from talos_stacks.findings import Finding
+from talos_stacks.findings import Location
+from talos_stacks.findings import join_names
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.addons import LONGHORN_GUIDE, longhorn_managers, missing_for_longhorn
-from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
+from talos_stacks.migration.kubeadm.addons import LONGHORN_GUIDE
+from talos_stacks.migration.kubeadm.addons import longhorn_managers
+from talos_stacks.migration.kubeadm.addons import missing_for_longhorn
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
+from talos_stacks.migration.kubeadm.nodes import labels_of
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight import (
-    addons,
-    api_server,
-    calico,
-    cilium,
-    cloud,
-    etcd,
-    host_paths,
-    kube_vip,
-    local_api,
-    machines,
-    settings,
-    token,
-    workload_ports,
-)
-from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity, apply_waivers, warning
+from talos_stacks.migration.kubeadm.preflight import addons
+from talos_stacks.migration.kubeadm.preflight import api_server
+from talos_stacks.migration.kubeadm.preflight import calico
+from talos_stacks.migration.kubeadm.preflight import cilium
+from talos_stacks.migration.kubeadm.preflight import cloud
+from talos_stacks.migration.kubeadm.preflight import etcd
+from talos_stacks.migration.kubeadm.preflight import host_paths
+from talos_stacks.migration.kubeadm.preflight import kube_vip
+from talos_stacks.migration.kubeadm.preflight import local_api
+from talos_stacks.migration.kubeadm.preflight import machines
+from talos_stacks.migration.kubeadm.preflight import settings
+from talos_stacks.migration.kubeadm.preflight import token
+from talos_stacks.migration.kubeadm.preflight import workload_ports
+from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
+from talos_stacks.migration.kubeadm.preflight.cluster import location_of
+from talos_stacks.migration.kubeadm.preflight.cluster import name_of
+from talos_stacks.migration.kubeadm.preflight.report import Report
+from talos_stacks.migration.kubeadm.preflight.report import apply_waivers
+from talos_stacks.migration.kubeadm.preflight.report import warning
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
+from talos_stacks.findings import Severity
 
 _PROXMOX_DRIVER = "csi.proxmox.sinextra.dev"
 
 
-def check_longhorn(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_longhorn(cluster: PreflightCluster) -> Iterator[Finding]:
     """Warn about what Longhorn needs on Talos. Patches may provide it in ways that the stack file does not show."""
     for manager in longhorn_managers(cluster):
         if missing := missing_for_longhorn(cluster.plan.topology):
@@ -39,7 +52,7 @@ def check_longhorn(cluster: PreflightCluster) -> Iterator[Problem]:
             yield warning(location_of(manager), message, f"add that to the stack ({LONGHORN_GUIDE})", name_of(manager))
 
 
-def check_proxmox_zones(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_proxmox_zones(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find successors whose zone label will not name their VM's host, which is how the driver finds the VM."""
     topology = cluster.plan.topology
     has_driver = any(name_of(driver) == _PROXMOX_DRIVER for driver in cluster.all("CSIDriver"))
@@ -63,7 +76,7 @@ def check_proxmox_zones(cluster: PreflightCluster) -> Iterator[Problem]:
 class Check:
     """A preflight check, and a description of what it requires."""
 
-    run: Callable[[PreflightCluster], Iterator[Problem]]
+    run: Callable[[PreflightCluster], Iterator[Finding]]
     description: str
 
 
@@ -155,7 +168,7 @@ def preflight(
 def offline_findings(cluster: PreflightCluster, waivers: Mapping[str, str]) -> tuple[Finding, ...]:
     """Return the blocking findings that follow from the ClusterConfiguration alone."""
     return apply_waivers(_run_checks(cluster, _OFFLINE_CHECKS), waivers, CHECKS, Location()).with_severity(
-        Severity.STOP
+        Severity.ERROR
     )
 
 
@@ -164,10 +177,10 @@ def repeated_findings(
 ) -> tuple[Finding, ...]:
     """Return the findings that block the next step of a migration. Raises like `preflight`."""
     report = apply_waivers(_run_checks(PreflightCluster(objects, plan), _REPEATED_CHECKS), waivers, CHECKS, Location())
-    return (*report.with_severity(Severity.STOP), *report.with_severity(Severity.UNKNOWN))
+    return (*report.with_severity(Severity.ERROR), *report.with_severity(Severity.UNKNOWN))
 
 
-def _run_checks(cluster: PreflightCluster, checks: Iterable[str]) -> Iterator[Problem]:
+def _run_checks(cluster: PreflightCluster, checks: Iterable[str]) -> Iterator[Finding]:
     for check in checks:
-        for problem in CHECKS[check].run(cluster):
-            yield replace(problem, finding=replace(problem.finding, check=check))
+        for finding in CHECKS[check].run(cluster):
+            yield replace(finding, check=check)

@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings, is_within
 from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, unknown, warning
+from talos_stacks.migration.kubeadm.preflight.report import blocker, unknown, warning
 from talos_stacks.topology import Topology
 
 AGENT, ENVOY = "cilium", "cilium-envoy"
@@ -26,7 +26,7 @@ def agents(cluster: PreflightCluster, name: str = AGENT) -> Iterator[Workload]:
             yield workload
 
 
-def check_restarts(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_restarts(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that a change of Helm values would restart on kubeadm nodes."""
     for agent in agents(cluster):
         if _strategy(agent.source) != "OnDelete":
@@ -35,7 +35,7 @@ def check_restarts(cluster: PreflightCluster) -> Iterator[Problem]:
             yield blocker(location_of(agent.source, "updateStrategy"), message, hint, name_of(agent.source))
 
 
-def check_endpoint(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_endpoint(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that connect to KubePrism, which exists only on Talos."""
     for agent in agents(cluster):
         ports = {_variables(container).get("KUBERNETES_SERVICE_PORT") for container in agent.containers}
@@ -45,7 +45,7 @@ def check_endpoint(cluster: PreflightCluster) -> Iterator[Problem]:
             yield blocker(location_of(agent.source, "k8sServicePort"), message, hint, name_of(agent.source))
 
 
-def check_cgroups(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_cgroups(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that mount cgroups themselves."""
     for agent in agents(cluster):
         if any(container.get("name") == _CGROUPS for container in agent.containers):
@@ -54,7 +54,7 @@ def check_cgroups(cluster: PreflightCluster) -> Iterator[Problem]:
             yield blocker(location_of(agent.source, "initContainers", _CGROUPS), message, hint, name_of(agent.source))
 
 
-def check_capabilities(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_capabilities(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that request a capability that Talos denies."""
     for agent in agents(cluster):
         for container in agent.containers:
@@ -70,7 +70,7 @@ def check_capabilities(cluster: PreflightCluster) -> Iterator[Problem]:
                 )
 
 
-def check_envoy(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_envoy(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find a standalone Envoy that an upgrade would restart, which breaks all connections through it."""
     for agent in agents(cluster, ENVOY):
         if _strategy(agent.source) != "OnDelete":
@@ -79,7 +79,7 @@ def check_envoy(cluster: PreflightCluster) -> Iterator[Problem]:
             yield warning(location_of(agent.source, "updateStrategy"), message, hint, name_of(agent.source))
 
 
-def check_traffic(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_traffic(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find traffic that Cilium's settings need, and that the stack's firewall or security groups would drop."""
     topology, cilium = cluster.plan.topology, cluster.cilium
     if topology is None or not (topology.firewall or topology.platform.has_security_groups):

@@ -10,7 +10,7 @@ from talos_stacks.migration.kubeadm import control_plane
 from talos_stacks.migration.kubeadm.control_plane import check_etcd_servers
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, Severity, blocker, unknown
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 
 _PORT = "2379"
@@ -24,15 +24,13 @@ _CLEAN = "No custom content found"
 _CUSTOM = "custom content"
 
 
-def check_stacked(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_stacked(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find etcd members that are not at an API server's address, which is the only place where Talos looks."""
     out = ConversionBuilder({})
     control_plane.reject_external_etcd(cluster, out)
     for argument in cluster.arguments("apiServer").get("etcd-servers", ()):
         check_etcd_servers(argument, out)
-    yield from (
-        Problem(Severity.STOP, Finding(finding.location, finding.message, finding.hint)) for finding in out.unsupported
-    )
+    yield from (blocker(finding.location, finding.message, finding.hint) for finding in out.unsupported)
     expected = {f"https://{pod.address.rpartition(':')[0]}:{_PORT}" for pod in cluster.pods if pod.address}
     for pod in _members(cluster):
         advertised = ",".join(pod.arguments.get("advertise-client-urls", ()))
@@ -43,7 +41,7 @@ def check_stacked(cluster: PreflightCluster) -> Iterator[Problem]:
             )
 
 
-def check_versions(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_versions(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find members whose etcd version is incompatible with Talos's."""
     talos = cluster.plan.talos
     joining = ETCD.get(talos.contract)
@@ -78,7 +76,7 @@ def _version_gap_hint(running: Version) -> str:
     return f"migrate to Talos {join_names(compatible, conjunction='or')} first"
 
 
-def check_v2_data(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_v2_data(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find custom data in etcd's v2 store, which keeps etcd 3.6 from starting."""
     joining = ETCD.get(cluster.plan.talos.contract)
     if joining is None or joining <= _LAST_WITH_V2:
@@ -100,7 +98,7 @@ def check_v2_data(cluster: PreflightCluster) -> Iterator[Problem]:
     yield from _check_v2_evidence(cluster)
 
 
-def _check_v2_evidence(cluster: PreflightCluster) -> Iterator[Problem]:
+def _check_v2_evidence(cluster: PreflightCluster) -> Iterator[Finding]:
     unchecked = []
     for machine in cluster.control_planes:
         evidence = cluster.evidence(machine)

@@ -2,16 +2,24 @@
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from collections.abc import Mapping
 from typing import Any
-
-from talos_stacks.clients.kubernetes.volumes import is_below, is_stored_on
+from talos_stacks.clients.kubernetes.volumes import is_below
+from talos_stacks.clients.kubernetes.volumes import is_stored_on
 from talos_stacks.findings import show
 from talos_stacks.machinery.releases.talos_features import lacks_kubelet_plugin_folder
-from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
+from talos_stacks.migration.kubeadm.nodes import labels_of
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
+from talos_stacks.migration.kubeadm.preflight.cluster import Workload
+from talos_stacks.migration.kubeadm.preflight.cluster import location_of
+from talos_stacks.migration.kubeadm.preflight.cluster import name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT
+from talos_stacks.migration.kubeadm.preflight.report import blocker
+from talos_stacks.migration.kubeadm.preflight.report import unknown
+from talos_stacks.findings import Finding
 
 _AVAILABLE = (
     *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni"),  # noqa: S108 - not opened
@@ -40,7 +48,7 @@ _WITHOUT_DATA = (
 _DATA_HINT = "move it to shared storage, or waive this if the application can recreate it"
 
 
-def check_host_paths(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_host_paths(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find workloads that mount a host path that does not exist on Talos."""
     if not cluster.has_kind("DaemonSet"):
         hint = "pass the output of `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml`, or --kubeconfig"
@@ -59,7 +67,7 @@ def check_host_paths(cluster: PreflightCluster) -> Iterator[Problem]:
             yield blocker(location, message, hint, name_of(workload.source))
 
 
-def check_local_volumes(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_local_volumes(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find PersistentVolumes and host paths whose data is on the disk of a machine that will be removed."""
     if not cluster.has_kind("PersistentVolume"):
         hint = "pass the output of `kubectl get pv -o yaml`, or --kubeconfig; waive this if there are none"
@@ -71,7 +79,7 @@ def check_local_volumes(cluster: PreflightCluster) -> Iterator[Problem]:
             yield from _check_written_paths(workload)
 
 
-def _check_persistent_volume(cluster: PreflightCluster, volume: Object) -> Iterator[Problem]:
+def _check_persistent_volume(cluster: PreflightCluster, volume: Object) -> Iterator[Finding]:
     spec = volume.value.get("spec") or {}
     hosts = [
         name_of(node) for node in kubeadm_node_objects(cluster) if is_stored_on(spec, name_of(node), labels_of(node))
@@ -85,7 +93,7 @@ def _check_persistent_volume(cluster: PreflightCluster, volume: Object) -> Itera
         yield blocker(location_of(volume), message, _DATA_HINT, name_of(volume))
 
 
-def _check_written_paths(workload: Workload) -> Iterator[Problem]:
+def _check_written_paths(workload: Workload) -> Iterator[Finding]:
     mounts = [mount for container in workload.containers for mount in container.get("volumeMounts") or ()]
     for volume, path in _host_paths(workload):
         is_read_only = [bool(mount.get("readOnly")) for mount in mounts if mount.get("name") == volume]

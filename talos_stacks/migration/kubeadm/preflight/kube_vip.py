@@ -2,15 +2,15 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.migration.kubeadm.kube_vip import LINK_HINT, KubeVip, find_kube_vip
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
+from talos_stacks.migration.kubeadm.preflight.report import blocker, warning
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.link import vlan_name
 
 
-def check_addresses(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_addresses(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find an address that would have no owner after the migration, or two, or that a node would take for its own."""
     for instance in find_kube_vip(cluster):
         location, name = location_of(instance.source), name_of(instance.source)
@@ -24,7 +24,7 @@ def check_addresses(cluster: PreflightCluster) -> Iterator[Problem]:
             yield from _check_links(cluster.plan.topology, instance)
 
 
-def _check_node_addresses(topology: Topology | None, instance: KubeVip) -> Iterator[Problem]:
+def _check_node_addresses(topology: Topology | None, instance: KubeVip) -> Iterator[Finding]:
     if topology is None or topology.network.exact_addresses:
         return
     is_excluded = all(instance.api_address in map(str, topology.floating_addresses(node)) for node in _nodes(topology))
@@ -34,7 +34,7 @@ def _check_node_addresses(topology: Topology | None, instance: KubeVip) -> Itera
         yield blocker(location_of(instance.source), message, hint, name_of(instance.source))
 
 
-def _check_links(topology: Topology | None, instance: KubeVip) -> Iterator[Problem]:
+def _check_links(topology: Topology | None, instance: KubeVip) -> Iterator[Finding]:
     """Block only if the stack file gives a node's link another name. Otherwise only the running node can tell."""
     location, name = location_of(instance.source), name_of(instance.source)
     for variable, link in instance.required_links.items():
@@ -65,7 +65,7 @@ def _link_names(topology: Topology, node: Node) -> set[str]:
     return names
 
 
-def _check_api_address(cluster: PreflightCluster, instance: KubeVip) -> Iterator[Problem]:
+def _check_api_address(cluster: PreflightCluster, instance: KubeVip) -> Iterator[Finding]:
     location, name, address = location_of(instance.source), name_of(instance.source), instance.api_address
     topology = cluster.plan.topology
     is_talos_vip = topology is not None and str(topology.network.vip) == address

@@ -1,21 +1,29 @@
 """Check for clients that reach the API through a proxy on their own node, which a Talos worker does not have."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urlsplit
-
 from talos_stacks.clients.kubernetes.kubeadm import config_map_names
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import Location
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.cluster import convert_endpoint, is_loopback
+from talos_stacks.migration.kubeadm.cluster import convert_endpoint
+from talos_stacks.migration.kubeadm.cluster import is_loopback
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
+from talos_stacks.migration.kubeadm.preflight.cluster import Workload
+from talos_stacks.migration.kubeadm.preflight.cluster import location_of
+from talos_stacks.migration.kubeadm.preflight.cluster import name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT
+from talos_stacks.migration.kubeadm.preflight.report import blocker
+from talos_stacks.migration.kubeadm.preflight.report import unknown
+from talos_stacks.migration.kubeadm.preflight.report import warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
+from talos_stacks.findings import Finding
 
 _API_PORT = str(KUBERNETES_API_PORT)
 _KUBEPRISM_PORT = "7445"
@@ -34,7 +42,7 @@ _USUAL_CONFIG_MAPS = ("kube-proxy", "kubernetes-services-endpoint")
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 
-def check_addresses(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_addresses(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find a loopback address of the API in a workload, or in a ConfigMap that a workload uses."""
     users: dict[str, list[Workload]] = {}
     for workload in cluster.workloads:
@@ -53,7 +61,7 @@ def check_addresses(cluster: PreflightCluster) -> Iterator[Problem]:
         yield unknown(INPUT, f"the ConfigMap {name}, which may have the API's address, was not provided", hint, name)
 
 
-def check_proxies(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_proxies(cluster: PreflightCluster) -> Iterator[Finding]:
     """Warn that a local proxy forwards to fewer API servers with each control plane node that is removed."""
     proxy = next(filter(is_local_proxy, cluster.other_pods), None)
     if proxy:
@@ -62,7 +70,7 @@ def check_proxies(cluster: PreflightCluster) -> Iterator[Problem]:
         yield warning(location_of(proxy), message, hint)
 
 
-def _check_workload(cluster: PreflightCluster, workload: Workload) -> Iterator[Problem]:
+def _check_workload(cluster: PreflightCluster, workload: Workload) -> Iterator[Finding]:
     for container in workload.containers:
         variables = {str(entry.get("name")): entry.get("value") for entry in container.get("env") or ()}
         addresses = list(_variable_address(variables))
@@ -75,7 +83,7 @@ def _check_workload(cluster: PreflightCluster, workload: Workload) -> Iterator[P
             return
 
 
-def _check_config_map(cluster: PreflightCluster, config_map: Object, users: list[Workload]) -> Iterator[Problem]:
+def _check_config_map(cluster: PreflightCluster, config_map: Object, users: list[Workload]) -> Iterator[Finding]:
     data = config_map.value.get("data") or {}
     if address := _first_missing([*_variable_address(data), *_addresses_in(data)], users):
         namespace = get(config_map.value, "metadata", "namespace") or "kube-system"
@@ -91,7 +99,7 @@ def _check_config_map(cluster: PreflightCluster, config_map: Object, users: list
         yield _problem(location_of(config_map), address, hint, name_of(config_map))
 
 
-def _problem(location: Location, address: str, hint: str, name: str) -> Problem:
+def _problem(location: Location, address: str, hint: str, name: str) -> Finding:
     return blocker(location, f"has {address} as the API's address, where nothing listens on a Talos worker", hint, name)
 
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Location, join_names
+from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster, location_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown
 
 _EVIDENCE_HINT = "pass evidence from those hosts (docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight)"
 _INBOUND_PORTS = {True: ("2379", "2380", "6443", "10250"), False: ("10250",)}
@@ -18,7 +18,7 @@ _NOT_BLOCKED = ("open", "refused")
 _CLUSTER_API = "cluster.x-k8s.io/"
 
 
-def check_nodes(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_nodes(cluster: PreflightCluster) -> Iterator[Finding]:
     """Report a missing Node list and unreachable Nodes."""
     if not cluster.has_kind("Node"):
         hint = "pass the output of `kubectl get node -o yaml`, or --kubeconfig"
@@ -29,7 +29,7 @@ def check_nodes(cluster: PreflightCluster) -> Iterator[Problem]:
             yield unknown(machine.location, "is unreachable, so its machine cannot be checked", hint, machine.name)
 
 
-def check_clocks(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_clocks(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find unsynchronized control plane clocks, which make certificates and tokens appear expired or not yet valid."""
     unchecked = []
     for machine in cluster.control_planes:
@@ -45,7 +45,7 @@ def check_clocks(cluster: PreflightCluster) -> Iterator[Problem]:
         yield unknown(INPUT, message, _EVIDENCE_HINT)
 
 
-def check_ports(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_ports(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find blocked and untested ports between the kubeadm machines and the future Talos nodes."""
     untested = []
     for machine in cluster.reachable_machines:
@@ -62,7 +62,7 @@ def check_ports(cluster: PreflightCluster) -> Iterator[Problem]:
     yield from _check_outbound(cluster)
 
 
-def _check_outbound(cluster: PreflightCluster) -> Iterator[Problem]:
+def _check_outbound(cluster: PreflightCluster) -> Iterator[Finding]:
     """Check the connections from kubeadm control plane nodes to the future Talos nodes."""
     untested, kubeadm_addresses = [], {machine.address for machine in cluster.machines}
     for machine in cluster.control_planes:
@@ -84,13 +84,13 @@ def _check_outbound(cluster: PreflightCluster) -> Iterator[Problem]:
         yield _untested_problem(list(names), "to the Talos nodes' network from")
 
 
-def _blocked_problem(location: Location, target: str, answer: str, machine: InspectedMachine) -> Problem:
+def _blocked_problem(location: Location, target: str, answer: str, machine: InspectedMachine) -> Finding:
     problem = "nothing listens at" if answer == "refused" else "cannot connect to"
     hint = "open the port in security groups and firewalls, and make the service listen on that address"
     return blocker(location, f"{problem} {target}", hint, machine.name)
 
 
-def _untested_problem(targets: list[str], direction: str) -> Problem:
+def _untested_problem(targets: list[str], direction: str) -> Finding:
     message = f"no connection was tested {direction} {join_names(targets, limit=4) or 'the control plane nodes'}"
     return unknown(INPUT, message, _EVIDENCE_HINT)
 
@@ -110,7 +110,7 @@ def _probe_results(evidence: Object) -> dict[str, dict[str, str]]:
     return by_address
 
 
-def check_cluster_api(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_cluster_api(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find a cluster under Cluster API. Whether it is paused is visible only in its management cluster."""
     for node in kubeadm_node_objects(cluster):
         annotations = node.value["metadata"].get("annotations") or {}

@@ -14,7 +14,7 @@ from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Con
 from talos_stacks.migration.kubeadm.objects import normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.preflight import etcd
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker
+from talos_stacks.migration.kubeadm.preflight.report import blocker
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 
 
@@ -41,19 +41,19 @@ def convert_running_settings(cluster: SourceCluster, talos: Version) -> Conversi
     return out
 
 
-def check_supported(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_supported(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find unsupported settings. Each is waived by the name that `transcribe` uses for it."""
-    etcd_locations = [problem.finding.location for problem in etcd.check_stacked(cluster)]
+    etcd_locations = [finding.location for finding in etcd.check_stacked(cluster)]
     for finding in convert_settings(cluster).unsupported:
         if finding.check == "controlPlaneEndpoint" and _replaces_endpoint(cluster):
             continue
         if finding.location not in etcd_locations:
             about = finding.check or format_path(finding.location.path)
             hint = f"{finding.hint} (object: {about})" if finding.check else finding.hint
-            yield Problem(Severity.STOP, Finding(finding.location, finding.message, hint, value=finding.value), about)
+            yield Finding(finding.location, finding.message, hint, value=finding.value, subject=about)
 
 
-def check_version(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_version(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find a minor version that differs from the stack's. Both would share one etcd without a proper upgrade."""
     config, topology = cluster.configuration, cluster.plan.topology
     if topology is None:
@@ -67,7 +67,7 @@ def check_version(cluster: PreflightCluster) -> Iterator[Problem]:
             yield blocker(location, message, hint, str(actual))
 
 
-def check_networks(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_networks(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find networks, a DNS domain or an endpoint that differ from the stack's, which would split the cluster."""
     config, topology = cluster.configuration, cluster.plan.topology
     if topology is None:

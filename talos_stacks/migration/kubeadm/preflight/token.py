@@ -4,10 +4,10 @@ import base64
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning
 
 TYPE = "bootstrap.kubernetes.io/token"
 GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
@@ -21,7 +21,7 @@ _NO_STACK_HINT = (
 )
 
 
-def check_tokens(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_tokens(cluster: PreflightCluster) -> Iterator[Finding]:
     """Check that at least one bootstrap token is usable."""
     secrets = [secret for secret in cluster.all("Secret") if secret.value.get("type") == TYPE]
     if not secrets and not cluster.all("SecretList"):

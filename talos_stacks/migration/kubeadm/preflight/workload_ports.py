@@ -4,12 +4,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.objects import SECURITY_GROUP, Object
 from talos_stacks.migration.kubeadm.preflight.cilium import agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning
 from talos_stacks.topology import Topology
 from talos_stacks.topology.workload_ports import port_range, resolve_names
 
@@ -28,7 +28,7 @@ class _Port:
         return f"{self.number}/{self.protocol}"
 
 
-def check_services(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_services(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find NodePorts that are closed on the Talos workers. A load balancer loses a backend with each old worker."""
     topology = cluster.plan.topology
     services = {name_of(service): ports for service in cluster.all("Service") if (ports := _node_ports(service))}
@@ -44,7 +44,7 @@ def check_services(cluster: PreflightCluster) -> Iterator[Problem]:
         yield from _check_service(cluster, topology, service)
 
 
-def check_host_ports(cluster: PreflightCluster) -> Iterator[Problem]:
+def check_host_ports(cluster: PreflightCluster) -> Iterator[Finding]:
     """Warn about the closed host ports of applications, such as an ingress controller. They may have no clients."""
     topology = cluster.plan.topology
     if topology is None:
@@ -61,7 +61,7 @@ def check_host_ports(cluster: PreflightCluster) -> Iterator[Problem]:
             yield warning(location_of(workload.source), message, f"if they must, {hint}", name_of(workload.source))
 
 
-def _check_service(cluster: PreflightCluster, topology: Topology, service: Object) -> Iterator[Problem]:
+def _check_service(cluster: PreflightCluster, topology: Topology, service: Object) -> Iterator[Finding]:
     ports, location, name = _node_ports(service), location_of(service, "ports"), name_of(service)
     if closed := _closed_by_groups(cluster, topology, ports):
         start = f"has the NodePort {_describe(closed)}"

@@ -2,30 +2,38 @@
 
 import asyncio
 import os
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable
+from collections.abc import Coroutine
+from collections.abc import Iterable
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
-
 from talos_stacks.cli.commands.doctor.platforms.base import Access
-from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.labs import is_inside_lab
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools import find_tool
 from talos_stacks.findings import join_names
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.cli.commands.doctor.results import failure
+from talos_stacks.cli.commands.doctor.results import notice
+from talos_stacks.cli.commands.doctor.results import passed
+from talos_stacks.findings import Finding
+from talos_stacks.findings import Severity
 
-_Check = Callable[[Access], Coroutine[None, None, list[Diagnosis]]]
+_Check = Callable[[Access], Coroutine[None, None, list[Finding]]]
 _MIN_SECRET_LENGTH = 6
 """Hiding a shorter value would garble ordinary words, and so reveal it."""
 
 
-def check_platform(subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_platform(subject: CheckTarget) -> Iterator[Finding]:
     """Check the platform's API. It is contacted only if the stack has its credentials."""
     stack, topology = subject.stack, subject.topology
     kind = topology.platform.kind if topology else "scaleway"  # Only Scaleway has foundations.
@@ -35,12 +43,12 @@ def check_platform(subject: CheckTarget) -> Iterator[Diagnosis]:
         access = _access(stack, PLATFORMS[kind].secrets)
         check = _platform_check(stack, topology)
     except CliError as error:
-        yield Diagnosis(kind, "notice", f"not checked: {error}")
+        yield notice(kind, f"not checked: {error}")
         return
     if subject.prepared:
         access = replace(access, cilium=subject.prepared.plan.cilium)
     if topology and (finding := next(check_platform_trust(topology, access.state, os.environ), None)):
-        yield Diagnosis(kind, "bad", f"{stack.locate(finding).location}: {finding.message}", finding.hint)
+        yield failure(kind, f"{stack.locate(finding).location}: {finding.message}", finding.hint)
         return
     for result in asyncio.run(check(access)):
         yield replace(result, message=_hide(result.message, access.secrets.values()))

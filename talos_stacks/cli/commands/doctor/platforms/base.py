@@ -1,16 +1,26 @@
 """The input of the platform checks, and how their results are collected."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any, Literal
-
-from talos_stacks.cli.commands.doctor.results import Diagnosis
+from collections.abc import AsyncIterator
+from collections.abc import Iterable
+from collections.abc import Mapping
+from collections.abc import Sequence
+from dataclasses import dataclass
+from dataclasses import field
+from typing import Any
 from talos_stacks.core.console.hints import address_command
-from talos_stacks.findings import did_you_mean, join_names, plural
+from talos_stacks.findings import did_you_mean
+from talos_stacks.findings import join_names
+from talos_stacks.findings import plural
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
-from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state import Resource
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node
+from collections.abc import Iterator
+from dataclasses import replace
+from talos_stacks.findings import Finding
+from talos_stacks.findings import Location
+from talos_stacks.findings import Severity
 
 _MALFORMED = (LookupError, TypeError, ValueError, AttributeError)
 """The errors that a response of an unexpected shape causes."""
@@ -37,40 +47,59 @@ class Access:
         return address_command(f"talos-stacks pulumi config set --secret {key} --stack {self.stack}")
 
 
-@dataclass(frozen=True)
-class PlatformProblem:
-    """A problem and its fix. A notice does not block an update."""
-
-    message: str
-    hint: str = ""
-    state: Literal["notice", "bad"] = "bad"
+Checks = Mapping[str, tuple[AsyncIterator[Finding], str]]
+"""By name, each check's findings and the message if it has none."""
 
 
-Checks = Mapping[str, tuple[AsyncIterator[PlatformProblem], str]]
-"""By name, each check's problems and the message if it has none."""
+def problem(message: str, hint: str) -> Finding:
+    """Return an error that has no location in the stack file."""
+    return Finding(Location(), message, hint)
 
 
-async def run_checks(checks: Checks, api_error: type[Exception]) -> list[Diagnosis]:
+def notice(message: str, hint: str = "") -> Finding:
+    """Return a finding that does not block an update."""
+    return Finding(Location(), message, hint, severity=Severity.WARNING)
+
+
+def unchecked(subjects: str) -> Finding:
+    """Return the last result of a platform, which lists what no check covers."""
+    return replace(notice(subjects), check="not checked")
+
+
+def cannot_connect(platform: str, reason: object, hint: str) -> list[Finding]:
+    """Return the only result for a platform that is unreachable or rejects the credentials."""
+    return [Finding(Location(), f"{reason}; nothing else was checked", hint, check=platform)]
+
+
+async def run_checks(checks: Checks, api_error: type[Exception]) -> list[Finding]:
     """Run checks concurrently. One that cannot query the API reports why, and does not affect the others."""
 
-    async def run(name: str, problems: AsyncIterator[PlatformProblem], success: str) -> list[Diagnosis]:
-        results = []
+    async def run(name: str, check: AsyncIterator[Finding], success: str) -> list[Finding]:
+        findings = []
         try:
-            async for problem in problems:
-                results.append(Diagnosis(name, problem.state, problem.message, problem.hint))
+            async for finding in check:
+                findings.append(finding)
         except api_error as error:
-            results.append(Diagnosis(name, "notice", f"not checked: {error}"))
+            findings.append(notice(f"not checked: {error}"))
         except _MALFORMED as error:
-            results.append(Diagnosis(name, "notice", f"not checked: unexpected response ({type(error).__name__})"))
-        return list(dict.fromkeys(results)) or [Diagnosis(name, "good", success)]
+            findings.append(notice(f"not checked: unexpected response ({type(error).__name__})"))
+        if not findings:
+            findings.append(Finding(Location(), success, "", severity=Severity.PASSED))
+        return [replace(finding, check=name) for finding in _merge_locations(findings)]
 
     finished = await asyncio.gather(*(run(name, *check) for name, check in checks.items()))
-    return [result for results in finished for result in results]
+    return [finding for findings in finished for finding in findings]
 
 
-def cannot_connect(platform: str, reason: object, hint: str) -> list[Diagnosis]:
-    """Return the only result for a platform that is unreachable or rejects the credentials."""
-    return [Diagnosis(platform, "bad", f"{reason}; nothing else was checked", hint)]
+def _merge_locations(findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield each finding once, with the stack file keys that it applies to at the start of its message."""
+    locations: dict[Finding, list[str]] = {}
+    for finding in findings:
+        keys = locations.setdefault(replace(finding, location=Location()), [])
+        if finding.location.path and str(finding.location) not in keys:
+            keys.append(str(finding.location))
+    for finding, keys in locations.items():
+        yield replace(finding, message=f"{join_names(keys, limit=3)}: {finding.message}") if keys else finding
 
 
 def choose_from(name: str, known: Iterable[str]) -> str:
@@ -84,10 +113,10 @@ def names_of(nodes: Iterable[Node]) -> str:
     return join_names((node.name for node in nodes), limit=_MAX_NAMES)
 
 
-def check_machine_size(what: str, nodes: Sequence[Node], cpus: int, memory: int) -> Iterable[PlatformProblem]:
+def check_machine_size(what: str, nodes: Sequence[Node], cpus: int, memory: int) -> Iterable[Finding]:
     """Compare a flavor or Instance type with the minimum of Talos. ``memory`` is in bytes."""
     minimum = 2 if any(node.is_controlplane for node in nodes) else 1
     if cpus < minimum or memory < minimum * _GIB * 0.95:  # Some clouds sell 2000 MiB as 2 GiB.
         size = f"{plural(cpus, 'vCPU')} and {memory / _GIB:g} GiB"
         message = f"{what} has {size}, and Talos needs {plural(minimum, 'vCPU')} and {minimum} GiB"
-        yield PlatformProblem(message, f"choose a larger one for {names_of(nodes)}", "notice")
+        yield notice(message, f"choose a larger one for {names_of(nodes)}")

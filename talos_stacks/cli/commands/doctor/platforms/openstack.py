@@ -1,37 +1,41 @@
 """Check OpenStack: the login, its services, and the flavors, zones, volume types and networks in the stack file."""
 
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator
+from collections.abc import Iterator
+from collections.abc import Mapping
 from http import HTTPStatus
 from ipaddress import ip_network
 from typing import Any
-
-from talos_stacks.cli.commands.doctor.platforms.base import (
-    Access,
-    PlatformProblem,
-    cannot_connect,
-    check_machine_size,
-    choose_from,
-    names_of,
-    run_checks,
-)
+from talos_stacks.cli.commands.doctor.platforms.base import Access
+from talos_stacks.cli.commands.doctor.platforms.base import cannot_connect
+from talos_stacks.cli.commands.doctor.platforms.base import check_machine_size
+from talos_stacks.cli.commands.doctor.platforms.base import choose_from
+from talos_stacks.cli.commands.doctor.platforms.base import names_of
+from talos_stacks.cli.commands.doctor.platforms.base import run_checks
 from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
 from talos_stacks.cli.commands.doctor.platforms.openstack_quota import quota_checks
-from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.cli.macos_hints import with_ca_hint
-from talos_stacks.clients.openstack import CloudError, Session
+from talos_stacks.clients.openstack import CloudError
+from talos_stacks.clients.openstack import Session
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.findings import join_names
-from talos_stacks.platforms.clients import openstack_login, platform_client
+from talos_stacks.platforms.clients import openstack_login
+from talos_stacks.platforms.clients import platform_client
 from talos_stacks.state import StateIndex
-from talos_stacks.topology import OpenStackSettings, Topology
+from talos_stacks.topology import OpenStackSettings
+from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.openstack.node import MIN_DISK_GIB
+from talos_stacks.cli.commands.doctor.platforms.base import notice
+from talos_stacks.cli.commands.doctor.platforms.base import problem
+from talos_stacks.cli.commands.doctor.platforms.base import unchecked
+from talos_stacks.findings import Finding
 
 _SECRET = "openstackSecret"  # noqa: S105 - the name of a config key
 _PORT_SECURITY = "port_security_enabled"
 _UNCHECKED = "whether enough hosts have room for the servers, and the quota of images and of each volume type"
 
 
-async def check(topology: Topology, access: Access) -> list[Diagnosis]:
+async def check(topology: Topology, access: Access) -> list[Finding]:
     """Log in, and run all checks."""
     settings, secret = topology.platform, access.secrets[_SECRET]
     assert isinstance(settings, OpenStackSettings)  # noqa: S101 - the caller selects this module by kind
@@ -65,27 +69,26 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
     if types := {volume.type for _, volume in project.new_volumes() if volume.type}:
         checks["volume types"] = (_check_volume_types(project, types), "they exist")
     results = await run_checks({**checks, **quota_checks(project)}, CloudError)
-    return [*results, Diagnosis("not checked", "notice", _UNCHECKED)]
+    return [*results, unchecked(_UNCHECKED)]
 
 
-async def _check_roles(roles: list[str]) -> AsyncIterator[PlatformProblem]:
+async def _check_roles(roles: list[str]) -> AsyncIterator[Finding]:
     if not {role.lower() for role in roles} & {"member", "_member_", "manager", "admin"}:
         message = f"the credentials have the roles {join_names(roles)}, but not member"
         # A cloud's own policies may give other roles the same rights.
-        yield PlatformProblem(
-            message, "use credentials with the role member", "bad" if roles == ["reader"] else "notice"
-        )
+        report = problem if roles == ["reader"] else notice
+        yield report(message, "use credentials with the role member")
 
 
-async def _check_gateway(session: Session, address: str) -> AsyncIterator[PlatformProblem]:
+async def _check_gateway(session: Session, address: str) -> AsyncIterator[Finding]:
     try:
         await FloatingIp(session, address).rules()
     except CloudError as error:
-        problem, _, hint = str(error).partition("; ")
-        yield PlatformProblem(f"platform.gateway.address: {address}: {problem}", hint or "try again")
+        reason, _, hint = str(error).partition("; ")
+        yield problem(f"platform.gateway.address: {address}: {reason}", hint or "try again")
 
 
-async def _check_services(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_services(project: Project) -> AsyncIterator[Finding]:
     settings, session = project.settings, project.session
     needed = {"image": "boot images", "network": "ports"}
     if any(project.new_volumes()):
@@ -95,13 +98,11 @@ async def _check_services(project: Project) -> AsyncIterator[PlatformProblem]:
     for service, purpose in needed.items():
         if not session.has_service(service):
             hint = f"it is needed for {purpose}; do without them, or choose another region"
-            yield PlatformProblem(f"the region {settings.region} has no {service} service", hint)
+            yield problem(f"the region {settings.region} has no {service} service", hint)
     version = await session.compute_version()
     for minimum, key in _microversions(project):
         if int(version.partition(".")[2] or 0) < minimum:
-            yield PlatformProblem(
-                f"the compute API has version {version}, and {key} needs 2.{minimum}", "do without it"
-            )
+            yield problem(f"the compute API has version {version}, and {key} needs 2.{minimum}", "do without it")
 
 
 def _microversions(project: Project) -> Iterator[tuple[int, str]]:
@@ -113,7 +114,7 @@ def _microversions(project: Project) -> Iterator[tuple[int, str]]:
         yield 67, "`bootVolume.type`"
 
 
-async def _check_flavors(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_flavors(project: Project) -> AsyncIterator[Finding]:
     flavors = await project.flavors()
     # A server keeps running after its flavor is withdrawn.
     changing = [node for node in project.nodes if not node.adopt and project.flavor_of(node) != node.flavor]
@@ -121,33 +122,33 @@ async def _check_flavors(project: Project) -> AsyncIterator[PlatformProblem]:
         nodes, flavor = [node for node in changing if node.flavor == name], flavors.get(name)
         if flavor is None:
             hint = f"correct `flavor` of {names_of(nodes)}; {choose_from(name, flavors)}"
-            yield PlatformProblem(f"the project has no flavor {name}", hint)
+            yield problem(f"the project has no flavor {name}", hint)
             continue
-        for problem in check_machine_size(f"flavor {name}", nodes, flavor["vcpus"], flavor["ram"] * 2**20):
-            yield problem
+        for finding in check_machine_size(f"flavor {name}", nodes, flavor["vcpus"], flavor["ram"] * 2**20):
+            yield finding
         if flavor["disk"] < MIN_DISK_GIB and (local := [n for n in nodes if not project.settings.boot_volume_of(n)]):
             message = f"flavor {name} has a disk of {flavor['disk']} GiB, and Talos needs {MIN_DISK_GIB}"
-            yield PlatformProblem(message, f"set `bootVolume`, or choose another flavor for {names_of(local)}")
+            yield problem(message, f"set `bootVolume`, or choose another flavor for {names_of(local)}")
 
 
-async def _check_zones(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_zones(project: Project) -> AsyncIterator[Finding]:
     listed = await project.session.get("compute", "/os-availability-zone", "list availability zones")
     available = {zone["zoneName"] for zone in listed["availabilityZoneInfo"] if zone["zoneState"]["available"]}
     for zone in map(project.settings.zone_of, project.new_nodes):
         if zone and zone.partition(":")[0] not in available:  # Administrators can append a host.
             hint = f"correct `availabilityZone`; {choose_from(zone, available)}"
-            yield PlatformProblem(f"the availability zone {zone} is not available", hint)
+            yield problem(f"the availability zone {zone} is not available", hint)
 
 
-async def _check_volume_types(project: Project, types: set[str]) -> AsyncIterator[PlatformProblem]:
+async def _check_volume_types(project: Project, types: set[str]) -> AsyncIterator[Finding]:
     session = project.session
     listed = (await session.get(session.volume_service, "/types", "list volume types"))["volume_types"]
     names = {entry["name"] for entry in listed}
     for name in sorted(types - names - {entry["id"] for entry in listed}):
-        yield PlatformProblem(f"the project has no volume type {name}", f"correct `type`; {choose_from(name, names)}")
+        yield problem(f"the project has no volume type {name}", f"correct `type`; {choose_from(name, names)}")
 
 
-async def _check_networks(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_networks(project: Project) -> AsyncIterator[Finding]:
     settings, session = project.settings, project.session
     for key, path in _references(project).items():
         service = "load-balancer" if path.startswith("lbaas/") else "network"
@@ -158,15 +159,15 @@ async def _check_networks(project: Project) -> AsyncIterator[PlatformProblem]:
         except CloudError as error:
             if error.status not in {HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN}:
                 raise
-            yield PlatformProblem(str(error), f"correct {key}, or use credentials of the project that owns it")
+            yield problem(str(error), f"correct {key}, or use credentials of the project that owns it")
             continue
         if mismatch := _mismatch(project, key, resource):
-            yield PlatformProblem(f"{key}: {mismatch}", "correct the stack file")
+            yield problem(f"{key}: {mismatch}", "correct the stack file")
     if address := settings.floating_address:
         path = f"/v2.0/floatingips?floating_ip_address={address}"
         if not (await session.get("network", path, "list floating IPs"))["floatingips"]:
             hint = "create one with `openstack floating ip create`, and set it in platform.floatingAddress"
-            yield PlatformProblem(f"the project has no floating IP {address}", hint)
+            yield problem(f"the project has no floating IP {address}", hint)
 
 
 def _references(project: Project) -> dict[str, str]:

@@ -3,9 +3,10 @@
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
 
-from talos_stacks.cli.commands.doctor.platforms.base import Checks, PlatformProblem
+from talos_stacks.cli.commands.doctor.platforms.base import Checks, problem
 from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
 from talos_stacks.clients.openstack import quotas
+from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.security_groups import security_group_rules
 
 _EGRESS_RULES = 2
@@ -24,7 +25,7 @@ def quota_checks(project: Project) -> Checks:
     return checks
 
 
-async def _check_compute(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_compute(project: Project) -> AsyncIterator[Finding]:
     flavors, roles = await project.flavors(), Counter(node.role for node in project.nodes)
     new_groups = roles.keys() - project.deployed("ServerGroup").keys()
     needed = Counter({"servers": len(project.new_nodes), "server groups": len(new_groups)})
@@ -34,23 +35,23 @@ async def _check_compute(project: Project) -> AsyncIterator[PlatformProblem]:
             for what, key in (("cores", "vcpus"), ("MiB of memory", "ram")):
                 needed[what] += max(wanted[key] - (current[key] if current else 0), 0)
     limits = await project.session.limits("compute")
-    for problem in _compare_limits(needed, limits):
-        yield problem
+    for finding in _compare_limits(needed, limits):
+        yield finding
     for role in dict.fromkeys(node.role for node in project.new_nodes):
         if 0 <= (most := limits.get("maxServerGroupMembers", -1)) < roles[role]:
             message = f"a server group can have {most} servers, and the role {role} has {roles[role]}"
-            yield PlatformProblem(message, "ask for a larger quota of server_group_members")
+            yield problem(message, "ask for a larger quota of server_group_members")
 
 
-async def _check_volumes(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_volumes(project: Project) -> AsyncIterator[Finding]:
     needed = Counter[str]()
     for current_size, volume in project.new_volumes():
         needed.update({"volumes": 0 if current_size else 1, "GiB of volumes": volume.size - current_size})
-    for problem in _compare_limits(needed, await project.session.limits(project.session.volume_service)):
-        yield problem
+    for finding in _compare_limits(needed, await project.session.limits(project.session.volume_service)):
+        yield finding
 
 
-async def _check_network(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_network(project: Project) -> AsyncIterator[Finding]:
     topology, settings = project.topology, project.settings
     networks, subnets = (0, 0) if settings.network else (1, len(topology.network.nodes))
     ports = sum(not node.port for node in project.nodes) + bool(topology.network.vip and not settings.vip_port)
@@ -71,24 +72,24 @@ async def _check_network(project: Project) -> AsyncIterator[PlatformProblem]:
     quota = (await project.session.get("network", f"/v2.0/quotas/{project.id}/details", "show the quota"))["quota"]
     for name, (count, kinds) in wanted.items():
         needed, entry = count - sum(len(project.deployed(kind)) for kind in kinds), quota[name]
-        for problem in _compare(f"{name.replace('_', ' ')}s", needed, entry["limit"], entry["used"]):
-            yield problem
+        for finding in _compare(f"{name.replace('_', ' ')}s", needed, entry["limit"], entry["used"]):
+            yield finding
 
 
-async def _check_load_balancer(project: Project) -> AsyncIterator[PlatformProblem]:
+async def _check_load_balancer(project: Project) -> AsyncIterator[Finding]:
     get = project.session.get
     quota = (await get("load-balancer", f"/v2.0/lbaas/quotas/{project.id}", "show the quota"))["quota"]
     listed = await get("load-balancer", f"/v2.0/lbaas/loadbalancers?project_id={project.id}", "list load balancers")
-    for problem in _compare("load balancers", 1, quota["load_balancer"], len(listed["loadbalancers"])):
-        yield problem
+    for finding in _compare("load balancers", 1, quota["load_balancer"], len(listed["loadbalancers"])):
+        yield finding
 
 
-def _compare_limits(needed: Counter[str], limits: dict[str, int]) -> Iterator[PlatformProblem]:
+def _compare_limits(needed: Counter[str], limits: dict[str, int]) -> Iterator[Finding]:
     for what, count in needed.items():
         yield from _compare(what, count, *quotas(limits)[what])
 
 
-def _compare(what: str, needed: int, limit: int, used: int) -> Iterator[PlatformProblem]:
+def _compare(what: str, needed: int, limit: int, used: int) -> Iterator[Finding]:
     """Report a quota that is too small. A negative limit means unlimited."""
     if limit >= 0 and needed > max(limit - used, 0):
-        yield PlatformProblem(f"{what}: the update adds {needed}, but {used} of {limit} are in use", _HINT)
+        yield problem(f"{what}: the update adds {needed}, but {used} of {limit} are in use", _HINT)

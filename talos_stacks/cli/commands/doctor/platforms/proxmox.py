@@ -3,29 +3,37 @@
 import asyncio
 import re
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator
+from collections.abc import Iterator
+from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Any
-
-from talos_stacks.cli.commands.doctor.platforms.base import (
-    Access,
-    PlatformProblem,
-    cannot_connect,
-    choose_from,
-    names_of,
-    run_checks,
-)
-from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
-from talos_stacks.cli.commands.doctor.results import Diagnosis
-from talos_stacks.cli.macos_hints import with_ca_hint, with_local_network_hint
-from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.cli.commands.doctor.platforms.base import Access
+from talos_stacks.cli.commands.doctor.platforms.base import cannot_connect
+from talos_stacks.cli.commands.doctor.platforms.base import choose_from
+from talos_stacks.cli.commands.doctor.platforms.base import names_of
+from talos_stacks.cli.commands.doctor.platforms.base import run_checks
+from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege
+from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_privileges
+from talos_stacks.cli.macos_hints import with_ca_hint
+from talos_stacks.cli.macos_hints import with_local_network_hint
+from talos_stacks.clients.proxmox import Client
+from talos_stacks.clients.proxmox import ProxmoxError
+from talos_stacks.clients.proxmox import is_token
 from talos_stacks.findings import join_names
-from talos_stacks.platforms.clients import platform_client, proxmox_login
+from talos_stacks.platforms.clients import platform_client
+from talos_stacks.platforms.clients import proxmox_login
 from talos_stacks.state import StateIndex
 from talos_stacks.state.inputs import DISK_TAG
-from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
+from talos_stacks.topology import ProxmoxNode
+from talos_stacks.topology import ProxmoxSettings
+from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.proxmox.node import vm_tags
 from talos_stacks.topology.platforms.proxmox.settings import starts_with_letter
+from talos_stacks.cli.commands.doctor.platforms.base import notice
+from talos_stacks.cli.commands.doctor.platforms.base import problem
+from talos_stacks.cli.commands.doctor.platforms.base import unchecked
+from talos_stacks.findings import Finding
 
 _TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
 _MIN_VERSION = (8, 4)
@@ -40,7 +48,7 @@ _UNUSED_DISK_TAG = f"{DISK_TAG}scsi0.0.0000"
 _GIB, _MIB = 2**30, 2**20
 
 
-async def check(topology: Topology, access: Access) -> list[Diagnosis]:
+async def check(topology: Topology, access: Access) -> list[Finding]:
     """Log in, and run all checks."""
     settings, token = topology.platform, access.secrets[_TOKEN]
     assert isinstance(settings, ProxmoxSettings)  # noqa: S101 - the caller selects this module by kind
@@ -69,10 +77,10 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
         if any(node.pci for node in site.nodes):
             checks["PCI mappings"] = (site.check_mappings(), "they have a device on each host that needs one")
         results = await run_checks(checks, ProxmoxError)
-    return [*results, Diagnosis("not checked", "notice", "CPU types, and whether the hosts reach the Image Factory")]
+    return [*results, unchecked("CPU types, and whether the hosts reach the Image Factory")]
 
 
-def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Access) -> list[Diagnosis]:
+def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Access) -> list[Finding]:
     if error.status == HTTPStatus.UNAUTHORIZED:
         reason = f"{settings.endpoint} rejects {_TOKEN}: it is wrong or expired, or its user is disabled"
         return cannot_connect("proxmox", reason, access.secret_hint(_TOKEN))
@@ -87,21 +95,19 @@ def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Acces
     return cannot_connect("proxmox", f"cannot query {settings.endpoint}: {error}", hint)
 
 
-async def _check_version(version: dict[str, Any]) -> AsyncIterator[PlatformProblem]:
+async def _check_version(version: dict[str, Any]) -> AsyncIterator[Finding]:
     major, minor = map(int, re.findall(r"\d+", version["version"])[:2])
     if (major, minor) < _MIN_VERSION:
-        yield PlatformProblem(
-            f"Proxmox VE {version['version']} cannot download disk images", "upgrade it to 8.4 or newer"
-        )
+        yield problem(f"Proxmox VE {version['version']} cannot download disk images", "upgrade it to 8.4 or newer")
 
 
-async def _check_quorum(client: Client) -> AsyncIterator[PlatformProblem]:
+async def _check_quorum(client: Client) -> AsyncIterator[Finding]:
     has_quorum = await client.has_quorum() if "Sys.Audit" in await client.privileges("/") else None
     if has_quorum is None:
-        yield PlatformProblem("not checked: the quorum of the Proxmox cluster", "grant Sys.Audit on /", "notice")
+        yield notice("not checked: the quorum of the Proxmox cluster", "grant Sys.Audit on /")
     elif not has_quorum:
         message = "the Proxmox cluster has no quorum, so no VM can be created, changed or started"
-        yield PlatformProblem(message, "start its other hosts, and see `pvecm status`")
+        yield problem(message, "start its other hosts, and see `pvecm status`")
 
 
 class _Site:
@@ -121,16 +127,14 @@ class _Site:
         for node in self._new(self.nodes):
             self._by_host.setdefault(settings.image_host_of(node), [])
 
-    async def check_hosts(self) -> AsyncIterator[PlatformProblem]:
+    async def check_hosts(self) -> AsyncIterator[Finding]:
         """Check that the hosts are online, and have the cores and memory for the VMs."""
         for name, nodes in self._by_host.items():
             host = self._hosts.get(name)
             if host is None:
-                yield PlatformProblem(f"there is no host {name}", f"correct `host`; {choose_from(name, self._hosts)}")
+                yield problem(f"there is no host {name}", f"correct `host`; {choose_from(name, self._hosts)}")
             elif host["status"] == "offline":
-                yield PlatformProblem(
-                    f"host {name} is offline, so it was not checked", "start it, or choose another host"
-                )
+                yield problem(f"host {name} is offline, so it was not checked", "start it, or choose another host")
             elif "maxcpu" not in host or "mem" not in host:
                 is_silent = host["status"] == "unknown"
                 hint = (
@@ -138,19 +142,17 @@ class _Site:
                     if is_silent
                     else f"grant Sys.Audit on /nodes/{name}"
                 )
-                yield PlatformProblem(f"not checked: the capacity of {name}", hint, "notice")
+                yield notice(f"not checked: the capacity of {name}", hint)
             else:
                 if large := [node for node in nodes if node.cores > host["maxcpu"]]:
                     message = f"host {name} starts no VM with more than {host['maxcpu']} cores"
-                    yield PlatformProblem(message, f"reduce `cores` of {names_of(large)}")
+                    yield problem(message, f"reduce `cores` of {names_of(large)}")
                 needed, free = sum(map(self._added_memory, nodes)) * _MIB, host["maxmem"] - host["mem"]
                 if needed > max(free, 0):
                     message = f"host {name} has {free / _GIB:.1f} GiB of free memory, and needs {needed / _GIB:.1f} GiB"
-                    yield PlatformProblem(
-                        message, "reduce `memory`, or use more hosts; ZFS may free its cache", "notice"
-                    )
+                    yield notice(message, "reduce `memory`, or use more hosts; ZFS may free its cache")
 
-    async def check_datastores(self) -> AsyncIterator[PlatformProblem]:
+    async def check_datastores(self) -> AsyncIterator[Finding]:
         """Check the content types and free space of the datastores on each host."""
         settings = self._settings
         sizes, stores = Counter[tuple[str, str]](), dict[tuple[str, str], Any]()
@@ -159,8 +161,8 @@ class _Site:
             disks = [disk for node in nodes for disk in self._disks(node)]
             uses = dict.fromkeys([(settings.image_datastore, "import"), *((name, "images") for name, _ in disks)])
             for name, content in uses:
-                if problem := self._datastore_problem(host, name, content, available):
-                    yield problem
+                if finding := self._datastore_problem(host, name, content, available):
+                    yield finding
             for name, size in disks:
                 if (store := available.get(name, {})).get("active"):
                     key = (name, "" if store.get("shared") else f" on {host}")
@@ -171,9 +173,9 @@ class _Site:
                 message = f"{''.join(key)} has {stores[key]['avail'] // _GIB} GiB free, and new disks need {size} GiB"
                 hint = "free space, reduce the disk sizes, or choose another datastore"
                 # The other types can allocate space only when it is written.
-                yield PlatformProblem(message, hint, "bad" if stores[key]["type"] == "lvm" else "notice")
+                yield problem(message, hint) if stores[key]["type"] == "lvm" else notice(message, hint)
 
-    async def check_bridges(self) -> AsyncIterator[PlatformProblem]:
+    async def check_bridges(self) -> AsyncIterator[Finding]:
         """Check the bridges and SDN VNets. Proxmox VE lists only those that the token has a privilege for."""
         settings = self._settings
         for host, nodes in self._online():
@@ -182,39 +184,33 @@ class _Site:
             for bridge, vlan in dict.fromkeys(devices):
                 if bridge not in kinds:
                     hint = f"create it, correct `bridge`, or grant SDN.Use on it; {choose_from(bridge, kinds)}"
-                    yield PlatformProblem(f"host {host} has no bridge {bridge} that the token can see", hint)
-                elif kinds[bridge] != "vnet" and (problem := await check_bridge_privilege(self._client, bridge, vlan)):
-                    yield problem
+                    yield problem(f"host {host} has no bridge {bridge} that the token can see", hint)
+                elif kinds[bridge] != "vnet" and (finding := await check_bridge_privilege(self._client, bridge, vlan)):
+                    yield finding
 
-    async def check_ids(self, pool: str) -> AsyncIterator[PlatformProblem]:
+    async def check_ids(self, pool: str) -> AsyncIterator[Finding]:
         """Check that new VMs and the pool do not exist yet, and that VMs to import do."""
         ids = {name: outputs.get("vmId") for name, outputs in self._vms.items()}
         nodes = [node for node in self.nodes if ids.get(node.name) != node.desired_vm_id(ids.get(node.name))]
         taken = await asyncio.gather(*(self._is_taken(node.vm_id) for node in nodes))
         for node, is_taken in zip(nodes, taken, strict=True):
             if is_taken and not node.adopt:
-                yield PlatformProblem(f"VM {node.vm_id} already exists", f"set another `vmId` for {node.name}")
+                yield problem(f"VM {node.vm_id} already exists", f"set another `vmId` for {node.name}")
             elif node.adopt and not is_taken:
-                yield PlatformProblem(f"there is no VM {node.vm_id} to import", f"correct `vmId` of {node.name}")
+                yield problem(f"there is no VM {node.vm_id} to import", f"correct `vmId` of {node.name}")
         if all(outputs.get("poolId") != pool for outputs in self._pools.values()):
             pools, parent = {entry["poolid"] for entry in await self._client.get("/pools")}, pool.rpartition("/")[0]
             if pool in pools:
-                yield PlatformProblem(
-                    f"the pool {pool} already exists, and the stack creates it", "set another platform.pool"
-                )
+                yield problem(f"the pool {pool} already exists, and the stack creates it", "set another platform.pool")
             if parent and parent not in pools:
-                yield PlatformProblem(
-                    f"the pool {pool} has no parent", f"run `pveum pool add {parent}`, or set platform.pool"
-                )
+                yield problem(f"the pool {pool} has no parent", f"run `pveum pool add {parent}`, or set platform.pool")
             if not starts_with_letter(pool):
-                yield PlatformProblem(
-                    f"the name of the pool {pool} does not start with a letter", "set another platform.pool"
-                )
+                yield problem(f"the name of the pool {pool} does not start with a letter", "set another platform.pool")
 
-    async def check_tags(self, cluster: str) -> AsyncIterator[PlatformProblem]:
+    async def check_tags(self, cluster: str) -> AsyncIterator[Finding]:
         """Check that the datacenter's options allow the tags that VMs still lack, and those for later disk changes."""
         if "Sys.Audit" not in await self._client.privileges("/"):
-            yield PlatformProblem("not checked: the datacenter's tag options", "grant Sys.Audit on /", "notice")
+            yield notice("not checked: the datacenter's tag options", "grant Sys.Audit on /")
             return
         needed = {_UNUSED_DISK_TAG}
         for node in self.nodes:
@@ -222,47 +218,41 @@ class _Site:
         rejected = set(await self._client.rejected_tags(needed))
         hint = "set User Tag Access to free in Datacenter > Options, or grant Sys.Modify on /"
         if names := sorted(rejected - {_UNUSED_DISK_TAG}):
-            yield PlatformProblem(
+            yield problem(
                 f"the token may not set the tag {join_names(names)}", f"remove any from Registered Tags, and {hint}"
             )
         if _UNUSED_DISK_TAG in rejected:
             message = (
                 "the token may not set new tags, so the disks of an adopted VM or beside a CSI volume cannot change"
             )
-            yield PlatformProblem(message, hint, "notice")
+            yield notice(message, hint)
 
-    async def check_mappings(self) -> AsyncIterator[PlatformProblem]:
+    async def check_mappings(self) -> AsyncIterator[Finding]:
         """Check that each PCI resource mapping has a device on the VM's host."""
         mappings = await self._client.pci_mappings()
         for host, nodes in self._by_host.items():
             for name in dict.fromkeys(device.mapping for node in nodes for device in node.pci):
                 if name not in mappings:
                     hint = f"create it in Datacenter > Resource Mappings; {choose_from(name, mappings)}"
-                    yield PlatformProblem(f"there is no PCI mapping {name} that the token can see", hint)
+                    yield problem(f"there is no PCI mapping {name} that the token can see", hint)
                 elif host not in mappings[name]:
-                    yield PlatformProblem(
-                        f"the PCI mapping {name} has no device on {host}", "add one, or change the VM's host"
-                    )
+                    yield problem(f"the PCI mapping {name} has no device on {host}", "add one, or change the VM's host")
 
-    def _datastore_problem(
-        self, host: str, name: str, content: str, available: dict[str, Any]
-    ) -> PlatformProblem | None:
+    def _datastore_problem(self, host: str, name: str, content: str, available: dict[str, Any]) -> Finding | None:
         store = available.get(name)
         if store is None:
             hint = f"correct its name, or grant Datastore.Audit on /storage/{name}; {choose_from(name, available)}"
-            return PlatformProblem(f"host {host} has no datastore {name} that the token can see", hint)
+            return problem(f"host {host} has no datastore {name} that the token can see", hint)
         if content not in store["content"].split(","):
             hint = f"pvesm set {name} --content {store['content']},{content}; or choose another datastore"
             if store["type"] in _TYPES_WITHOUT[content]:
                 usable = [other for other in available if available[other]["type"] not in _TYPES_WITHOUT[content]]
                 hint = f"a datastore of type {store['type']} never does; {choose_from(name, usable)}"
-            return PlatformProblem(f"datastore {name} does not allow the content type {content}", hint)
+            return problem(f"datastore {name} does not allow the content type {content}", hint)
         if not store.get("active"):
-            return PlatformProblem(f"datastore {name} is not active on {host}", f"see `pvesm status` on {host}")
+            return problem(f"datastore {name} is not active on {host}", f"see `pvesm status` on {host}")
         if name in self._settings.shared_datastores and not store.get("shared"):
-            return PlatformProblem(
-                f"datastore {name} is not shared", "remove it from platform.sharedDatastores", "notice"
-            )
+            return notice(f"datastore {name} is not shared", "remove it from platform.sharedDatastores")
         return None
 
     def _online(self) -> Iterator[tuple[str, list[ProxmoxNode]]]:

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import replace
 
-from talos_stacks.cli.commands.doctor.platforms.base import PlatformProblem
+from talos_stacks.cli.commands.doctor.platforms.base import problem
 from talos_stacks.clients.proxmox import Client
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, Severity, join_names
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 _VM = frozenset(
@@ -18,7 +18,7 @@ _HINT = "add them to the token's role; see docs/how-to/proxmox.md#1-prepare-the-
 
 async def check_privileges(
     client: Client, settings: ProxmoxSettings, pool: str, nodes: Sequence[ProxmoxNode]
-) -> AsyncIterator[PlatformProblem]:
+) -> AsyncIterator[Finding]:
     """Report the missing privileges by ACL path."""
     images, pool_path = f"/storage/{settings.image_datastore}", f"/pool/{pool}"
     needed = {pool_path: {"Pool.Allocate", "Pool.Audit"}, images: {"Datastore.AllocateTemplate"}}
@@ -36,7 +36,7 @@ async def check_privileges(
     granted = dict(zip(paths, await asyncio.gather(*map(client.privileges, paths)), strict=True))
     if not any(granted.values()):
         hint = "grant the role to the token too, or create the token with `--privsep 0`"
-        yield PlatformProblem("the token has no privileges: by default, it does not inherit those of its user", hint)
+        yield problem("the token has no privileges: by default, it does not inherit those of its user", hint)
         return
     for path, privileges in needed.items():
         if missing := privileges - granted[path]:
@@ -45,15 +45,15 @@ async def check_privileges(
     for lacking in dict.fromkeys(filter(None, missing_on_vms.values())):
         yield _lacks(lacking, join_names((path for path in vm_paths if missing_on_vms[path] == lacking), limit=3))
     if "Datastore.Allocate" not in granted[images]:
-        problem = _lacks({"Datastore.Allocate"}, f"{images}, which deleting an old boot image needs")
-        yield replace(problem, state="notice")
+        finding = _lacks({"Datastore.Allocate"}, f"{images}, which deleting an old boot image needs")
+        yield replace(finding, severity=Severity.WARNING)
 
 
-async def check_bridge_privilege(client: Client, bridge: str, vlan: int | None) -> PlatformProblem | None:
+async def check_bridge_privilege(client: Client, bridge: str, vlan: int | None) -> Finding | None:
     """Check that the token may attach a VM to a local bridge, with a VLAN tag if there is one."""
     path = f"/sdn/zones/localnetwork/{bridge}" + (f"/{vlan}" if vlan else "")
     return None if "SDN.Use" in await client.privileges(path) else _lacks({"SDN.Use"}, path)
 
 
-def _lacks(privileges: Collection[str], where: str) -> PlatformProblem:
-    return PlatformProblem(f"the token lacks {join_names(sorted(privileges))} on {where}", _HINT)
+def _lacks(privileges: Collection[str], where: str) -> Finding:
+    return problem(f"the token lacks {join_names(sorted(privileges))} on {where}", _HINT)

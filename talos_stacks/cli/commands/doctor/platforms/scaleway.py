@@ -2,27 +2,38 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator
+from collections.abc import Awaitable
+from collections.abc import Callable
+from collections.abc import Mapping
+from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Any
-
-from talos_stacks.cli.commands.doctor.platforms.base import (
-    Access,
-    Checks,
-    PlatformProblem,
-    cannot_connect,
-    check_machine_size,
-    choose_from,
-    names_of,
-    run_checks,
-)
-from talos_stacks.cli.commands.doctor.results import Diagnosis
-from talos_stacks.clients.scaleway.client import Client, ScalewayError
-from talos_stacks.clients.scaleway.instances import server_types, shortages
-from talos_stacks.findings import join_names, plural
-from talos_stacks.platforms.clients import ScalewayLogin, platform_client
-from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
+from talos_stacks.cli.commands.doctor.platforms.base import Access
+from talos_stacks.cli.commands.doctor.platforms.base import Checks
+from talos_stacks.cli.commands.doctor.platforms.base import cannot_connect
+from talos_stacks.cli.commands.doctor.platforms.base import check_machine_size
+from talos_stacks.cli.commands.doctor.platforms.base import choose_from
+from talos_stacks.cli.commands.doctor.platforms.base import names_of
+from talos_stacks.cli.commands.doctor.platforms.base import run_checks
+from talos_stacks.clients.scaleway.client import Client
+from talos_stacks.clients.scaleway.client import ScalewayError
+from talos_stacks.clients.scaleway.instances import server_types
+from talos_stacks.clients.scaleway.instances import shortages
+from talos_stacks.findings import join_names
+from talos_stacks.findings import plural
+from talos_stacks.platforms.clients import ScalewayLogin
+from talos_stacks.platforms.clients import platform_client
+from talos_stacks.topology import ScalewayNode
+from talos_stacks.topology import ScalewaySettings
+from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
+from talos_stacks.cli.commands.doctor.platforms.base import notice
+from talos_stacks.cli.commands.doctor.platforms.base import problem
+from talos_stacks.cli.commands.doctor.platforms.base import unchecked
+from talos_stacks.findings import Finding
+from talos_stacks.findings import Location
+from talos_stacks.findings import Severity
 
 _SECRET_KEY = "scalewaySecretKey"  # noqa: S105 - the name of a config key
 _FORMATS = {
@@ -46,7 +57,7 @@ _ByType = Mapping[str, Sequence[ScalewayNode]]
 _UNCHECKED = "write permissions, Object Storage, and the quota of everything but Instances"
 
 
-async def check(topology: Topology, access: Access) -> list[Diagnosis]:
+async def check(topology: Topology, access: Access) -> list[Finding]:
     """Run the checks for a cluster."""
     settings = topology.platform
     assert isinstance(settings, ScalewaySettings)  # noqa: S101 - the caller selects this module by kind
@@ -72,7 +83,7 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
     return await _run(settings, access, needed, checks)
 
 
-async def check_foundation(foundation: Foundation, access: Access) -> list[Diagnosis]:
+async def check_foundation(foundation: Foundation, access: Access) -> list[Finding]:
     """Check the API key of a foundation."""
     needed = {"VPCFullAccess", "PrivateNetworksFullAccess", "IPAMFullAccess"} if foundation.network else set()
     needed |= {"VPCGatewayFullAccess"} if foundation.gateway else set()
@@ -82,14 +93,14 @@ async def check_foundation(foundation: Foundation, access: Access) -> list[Diagn
 
 async def _run(
     place: ScalewaySettings | Foundation, access: Access, needed: set[str], checks: Callable[[Client], Checks]
-) -> list[Diagnosis]:
-    malformed = [
-        Diagnosis("scaleway", "bad", f"{key} is not {form}; nothing else was checked", access.secret_hint(key))
-        for key, (pattern, form) in _FORMATS.items()
-        if not re.fullmatch(pattern, access.secrets[key])
-    ]
+) -> list[Finding]:
+    malformed = [key for key, (pattern, _) in _FORMATS.items() if not re.fullmatch(pattern, access.secrets[key])]
     if malformed:
-        return malformed
+        return [
+            finding
+            for key in malformed
+            for finding in cannot_connect("scaleway", f"{key} is not {_FORMATS[key][1]}", access.secret_hint(key))
+        ]
     async with platform_client(ScalewayLogin(access.secrets[_SECRET_KEY])) as client:
         urls = (url.format(zone=place.zone, region=place.region, project=place.project) for url in _LISTS.values())
         errors = dict(zip(_LISTS, await asyncio.gather(*(_failure(client.get(url)) for url in urls)), strict=True))
@@ -102,8 +113,10 @@ async def _run(
             {"privileges": (permissions, "the key may read the products that it needs"), **checks(client)},
             ScalewayError,
         )
-    accepted = Diagnosis("scaleway", "good", f"the API in {place.zone} accepts the key")
-    return [accepted, *results, Diagnosis("not checked", "notice", _UNCHECKED)]
+    accepted = Finding(
+        Location(), f"the API in {place.zone} accepts the key", "", check="scaleway", severity=Severity.PASSED
+    )
+    return [accepted, *results, unchecked(_UNCHECKED)]
 
 
 async def _failure(request: Awaitable[object]) -> ScalewayError | None:
@@ -114,18 +127,18 @@ async def _failure(request: Awaitable[object]) -> ScalewayError | None:
     return None
 
 
-async def _check_permissions(errors: Mapping[str, ScalewayError]) -> AsyncIterator[PlatformProblem]:
+async def _check_permissions(errors: Mapping[str, ScalewayError]) -> AsyncIterator[Finding]:
     if denied := [name for name, error in errors.items() if error.status == HTTPStatus.FORBIDDEN]:
         hint = (
             "add them to the key's IAM policy, or correct `project`; see docs/how-to/scaleway.md#1-prepare-the-project"
         )
-        yield PlatformProblem(f"the key lacks {join_names(denied)} in the project", hint)
+        yield problem(f"the key lacks {join_names(denied)} in the project", hint)
     for name, error in errors.items():
         if name not in denied:
-            yield PlatformProblem(f"not checked: {name}: {error}", "check `project` and `zone`", "notice")
+            yield notice(f"not checked: {name}: {error}", "check `project` and `zone`")
 
 
-async def _check_networks(client: Client, settings: ScalewaySettings, access: Access) -> AsyncIterator[PlatformProblem]:
+async def _check_networks(client: Client, settings: ScalewaySettings, access: Access) -> AsyncIterator[Finding]:
     gateways, vpc = f"/vpc-gw/v2/zones/{settings.zone}", f"/vpc/v2/regions/{settings.region}"
     references = (
         ("platform.gateway.ip", f"{gateways}/ips", settings.gateway.ip),
@@ -139,44 +152,40 @@ async def _check_networks(client: Client, settings: ScalewaySettings, access: Ac
         except ScalewayError as error:
             if error.status != HTTPStatus.NOT_FOUND:
                 raise
-            yield PlatformProblem(
-                f"{key}: {resource_id} does not exist in {settings.zone}", f"correct {key} or platform.zone"
-            )
+            yield problem(f"{key}: {resource_id} does not exist in {settings.zone}", f"correct {key} or platform.zone")
             continue
         if key != "platform.gateway.ip":
             continue
         if resource["address"] != str(settings.gateway.address):
             message = f"{key} has the address {resource['address']}, not {settings.gateway.address}"
-            yield PlatformProblem(message, "correct platform.gateway.address")
+            yield problem(message, "correct platform.gateway.address")
         if resource.get("gateway_id") and not access.deployed("scaleway", "PublicGateway"):
             message = f"{key} is in use by the gateway {resource['gateway_id']}"
-            yield PlatformProblem(message, "reserve another address with `scw vpc-gw ip create`")
+            yield problem(message, "reserve another address with `scw vpc-gw ip create`")
 
 
-async def _check_types(
-    client: Client, topology: Topology, by_zone: Mapping[str, _ByType]
-) -> AsyncIterator[PlatformProblem]:
+async def _check_types(client: Client, topology: Topology, by_zone: Mapping[str, _ByType]) -> AsyncIterator[Finding]:
     for zone, by_type in by_zone.items():
         types = await server_types(client, zone)
         for name, nodes in by_type.items():
             hint = f"correct `type` of {names_of(nodes)}"
             if (offer := types.get(name)) is None:
-                yield PlatformProblem(f"{zone} has no Instance type {name}", f"{hint}; {choose_from(name, types)}")
+                yield problem(f"{zone} has no Instance type {name}", f"{hint}; {choose_from(name, types)}")
                 continue
             if any(topology.architecture_of(node) != offer.architecture for node in nodes):
-                yield PlatformProblem(
+                yield problem(
                     f"{name} is an {offer.architecture} type, but the image is not", f"{hint}, or `architecture`"
                 )
-            for problem in check_machine_size(name, nodes, offer.cpus, offer.memory):
-                yield problem
+            for finding in check_machine_size(name, nodes, offer.cpus, offer.memory):
+                yield finding
         for name in sorted(by_type.keys() & await shortages(client, zone)):
             hint = f"wait, or choose another `type` for {names_of(by_type[name])}"
-            yield PlatformProblem(f"{name} is out of stock in {zone}", hint)
+            yield problem(f"{name} is out of stock in {zone}", hint)
 
 
 async def _check_quota(
     client: Client, settings: ScalewaySettings, by_zone: Mapping[str, _ByType]
-) -> AsyncIterator[PlatformProblem]:
+) -> AsyncIterator[Finding]:
     """Check the Organization's quota of each type. Only the Instances that the key sees in these zones count."""
     if not by_zone:
         return
@@ -191,14 +200,14 @@ async def _check_quota(
     except ScalewayError as error:
         if error.status != HTTPStatus.FORBIDDEN:
             raise
-        yield PlatformProblem("not checked: the key may not read the Organization's quotas", console, "notice")
+        yield notice("not checked: the key may not read the Organization's quotas", console)
         return
     problems = []
     for zone, by_type in by_zone.items():
         for name in by_type:
             quota = next((entry for entry in quotas if _words(entry["name"]) == _words(name)), None)
             if quota is None:
-                problems.append(PlatformProblem(f"not checked: no quota is named after {name}", console, "notice"))
+                problems.append(notice(f"not checked: no quota is named after {name}", console))
                 continue
             entry = _entry_for(quota, zone, settings.region)
             zones = [zone] if entry.get("zone") else list(used)
@@ -207,9 +216,9 @@ async def _check_quota(
             if (limit := entry.get("limit")) is not None and in_use + added > limit:
                 message = f"the update adds {plural(added, f'{name} Instance')}, but {in_use} of {limit} are in use"
                 hint = "verify the Organization's identity, ask for a larger quota, or choose another type"
-                problems.append(PlatformProblem(f"{zone}: {message}" if entry.get("zone") else message, hint))
-    for problem in dict.fromkeys(problems):
-        yield problem
+                problems.append(problem(f"{zone}: {message}" if entry.get("zone") else message, hint))
+    for finding in dict.fromkeys(problems):
+        yield finding
 
 
 def _words(name: str) -> list[str]:
