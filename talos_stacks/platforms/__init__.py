@@ -1,1 +1,1 @@
-"""All that the product knows about Proxmox VE, OpenStack and Scaleway, apart from their resources and stack keys."""
+"""What the commands, the program and the lifecycle provider know about each platform, apart from its resources."""

@@ -8,27 +8,25 @@ from email.utils import formatdate
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+
 import httpx
 import pytest
+
 from talos_stacks.cli.commands.doctor.backend import check_backend
-from talos_stacks.cli.commands.doctor.machine import check_namespaces
-from talos_stacks.cli.commands.doctor.machine import check_plugins
-from talos_stacks.cli.commands.doctor.machine import check_pulumi
-from talos_stacks.cli.commands.doctor.machine import check_virtualenv
-from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
-from talos_stacks.cli.commands.doctor.network import check_nodes
+from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
+from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
 from talos_stacks.engine.shims import write_script
 from talos_stacks.engine.tools import PULUMI
+from talos_stacks.findings import Severity
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.small import small_cluster
 from tests.engine.scripts import script
 from tests.network import mock_http
-from talos_stacks.findings import Severity
 
 pytestmark = pytest.mark.slow
 

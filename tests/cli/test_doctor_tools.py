@@ -1,12 +1,12 @@
 """What `talos-stacks doctor` reports about a Pulumi that is not on PATH."""
 
 import pytest
-from talos_stacks.cli.commands.doctor.machine import check_language_host
-from talos_stacks.cli.commands.doctor.machine import check_pulumi
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import cache_folder
-from tests.engine.scripts import script
+
+from talos_stacks.cli.commands.doctor.machine import check_language_host, check_pulumi
+from talos_stacks.engine.tools import PULUMI, cache_folder
 from talos_stacks.findings import Severity
+from tests.engine.scripts import script
+
 
 @pytest.fixture(autouse=True)
 def empty_machine(tmp_path, monkeypatch):

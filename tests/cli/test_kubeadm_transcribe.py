@@ -1,34 +1,30 @@
 import json
 import re
 from collections.abc import Mapping
-from datetime import UTC
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+
 import httpx
 import pytest
 import yaml
+
 from talos_stacks.cli.commands.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.core.trees import walk
+from talos_stacks.findings import Severity
 from talos_stacks.migration.kubeadm.encryption import read_entries
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import MigrationTarget
-from talos_stacks.migration.kubeadm.preflight import preflight
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.docs.outputs import assert_documented
 from tests.migration.kubeadm import golden
-from tests.migration.kubeadm.clusters import arguments
-from tests.migration.kubeadm.clusters import configuration
-from tests.migration.kubeadm.encrypted import ENCRYPTED_CLUSTER
-from tests.migration.kubeadm.encrypted import encryption_file
-from tests.migration.kubeadm.encrypted import parse_entries
-from tests.migration.kubeadm.openstack import ID
-from tests.migration.kubeadm.openstack import openstack_cluster
+from tests.migration.kubeadm.clusters import arguments, configuration
+from tests.migration.kubeadm.encrypted import ENCRYPTED_CLUSTER, encryption_file, parse_entries
+from tests.migration.kubeadm.openstack import ID, openstack_cluster
 from tests.versions import TALOS
-from talos_stacks.findings import Severity
 
 pytestmark = pytest.mark.slow
 

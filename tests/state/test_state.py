@@ -6,8 +6,8 @@ import pytest
 from pulumi.runtime import rpc
 from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
 
-from talos_stacks.cli.commands.doctor.platforms.base import Access
 from talos_stacks.core import tokens
+from talos_stacks.platforms.checks import Access
 from talos_stacks.state import DeployedCluster, StateIndex
 
 VM = "proxmoxve:index/vmLegacy:VmLegacy"

@@ -13,6 +13,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.platforms.openstack.checks import exceeds_quota, server_usage, volume_usage
 from talos_stacks.topology import Topology
 
 from .deployed import DeployedResources, DeployedServer
@@ -53,7 +54,7 @@ class QuotaCheck:
         for node in (server.node for server in self._servers):
             for name, volume in node.kept_volumes.items():
                 size = int(self._resources.value("Volume", f"{node.name}-{name}", "outputs", "size") or 0)
-                growth += Counter() if volume.adopt else _volume(volume.size) - _volume(size)
+                growth += Counter() if volume.adopt else volume_usage(volume.size) - volume_usage(size)
         return growth
 
     @cached_property
@@ -88,7 +89,7 @@ def _describe_shortages(
 ) -> Iterator[str]:
     for what, count in needed.items():
         limit, used = project.quotas.get(what, (-1, 0))
-        if 0 <= limit < used - freed[what] + others[what] + count:
+        if exceeds_quota(count, limit, used - freed[what] + others[what]):
             also = f", and other changes add {others[what]}" if others[what] else ""
             yield (
                 f"{name} cannot be created again within the quota of {what}: it needs {count} and frees {freed[what]},"
@@ -101,7 +102,7 @@ def _requested(server: DeployedServer, project: _Project) -> Counter[str]:
     if server.node.adopt and not server.id:
         return Counter()
     boot_size = server.boot_volume.size if server.boot_volume else 0
-    return _server(project.flavors.get(server.node.flavor)) + _volume(boot_size)
+    return server_usage(project.flavors.get(server.node.flavor)) + volume_usage(boot_size)
 
 
 def _held(server: DeployedServer, project: _Project) -> Counter[str]:
@@ -109,12 +110,4 @@ def _held(server: DeployedServer, project: _Project) -> Counter[str]:
     if not server.exists:
         return Counter()
     flavor = project.flavors.get(server.current_flavor) or project.flavors.get(server.node.flavor)
-    return _server(flavor) + _volume(server.current_boot_volume_size)
-
-
-def _server(flavor: Mapping[str, Any] | None) -> Counter[str]:
-    return Counter({"servers": 1, **({"cores": flavor["vcpus"], "MiB of memory": flavor["ram"]} if flavor else {})})
-
-
-def _volume(size: int) -> Counter[str]:
-    return Counter({"volumes": 1, "GiB of volumes": size} if size else {})
+    return server_usage(flavor) + volume_usage(server.current_boot_volume_size)

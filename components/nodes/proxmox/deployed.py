@@ -66,10 +66,6 @@ class DeployedVm:
         """Return what a guest must match to be this VM of a node."""
         return VmIdentity(name, self.vm_id, self.uuid, self.pools, self.is_confirmed)
 
-    def keeping_hint(self, name: str) -> str:
-        """Return the hint for a stack file that would replace this VM of a node, perhaps by mistake."""
-        return f"to keep the VM that {name} has, set `host: {self.host}` and `vmId: {self.vm_id}`"
-
     def must_move_to(self, datastore: str) -> bool:
         """Return whether the system disk must move, to be on a datastore."""
         return self.devices("disks")[0].get("datastoreId") != datastore

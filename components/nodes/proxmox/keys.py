@@ -5,13 +5,8 @@ from collections.abc import Sequence
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.findings import Path
-from talos_stacks.topology import ProxmoxNode, Topology
+from talos_stacks.topology import ProxmoxNode
 from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
-
-
-def key_path(topology: Topology, node: ProxmoxNode, key: str) -> Path:
-    """Return the location of a node's ``datastore`` or ``bridge``, which it may inherit from ``platform``."""
-    return (*topology.place_of(node), key) if getattr(node, key) else ("platform", key)
 
 
 def input_keys(node: ProxmoxNode, disks: Sequence[proxmoxve.VmLegacyDiskArgs]) -> dict[str, Path]:

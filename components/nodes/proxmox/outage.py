@@ -12,6 +12,7 @@ import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.findings import Finding, Location, join_names
+from talos_stacks.platforms.proxmox.checks import keeping_hint
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.host_outage import MANUAL, HostOutage, stale_vms
 from talos_stacks.state.vm_uuids import stale_uuids
@@ -210,7 +211,7 @@ class _Site:
             if obstacle := self._obstacle(name, votes):
                 problem, hint = obstacle
                 if name in self._nodes:
-                    hint = f"{hint}; {self._vms[name].keeping_hint(name)}"
+                    hint = f"{hint}; {keeping_hint(name, self._vms[name].host, self._vms[name].vm_id)}"
                 yield Finding(Location(path=("nodes",)), f"{message}, because {problem}", hint)
             elif name in self._nodes and (others := self._blocking_members(name, votes)):
                 message = f"{message}, because etcd takes no new member while another is down"
@@ -286,7 +287,7 @@ class _Site:
                 problem = f"stays taken while {owner['node']} is offline"
                 hint = f"wait for that host, or set `vmId: {self._free_id(node)}` ({MANUAL})"
                 if vm and name not in self._given_up:  # The stack file may be older than a rebuild.
-                    hint = f"{vm.keeping_hint(name)}; to replace it, {hint}"
+                    hint = f"{keeping_hint(name, vm.host, vm.vm_id)}; to replace it, {hint}"
                 yield Finding.at((*location, "vmId"), vm_id, problem, hint)
 
     def _online_hosts(self) -> list[str]:

@@ -17,6 +17,7 @@ import pulumi
 
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
+from talos_stacks.platforms.proxmox.checks import removal_command
 from talos_stacks.platforms.proxmox.vm_identity import Guest, VmIdentity
 
 from .observations import POLL_INTERVAL
@@ -34,11 +35,6 @@ class StaleVms:
 def fence_command(host: str, vm_id: int) -> str:
     """Return the command that keeps a VM on an offline host from starting."""
     return shlex.join(["sed", "-i", "/^onboot:/d", f"/etc/pve/nodes/{host}/qemu-server/{vm_id}.conf"])
-
-
-def removal_command(vm_id: int) -> str:
-    """Return the command that deletes a VM with its disks."""
-    return f"qm stop {vm_id}; qm destroy {vm_id} --purge"
 
 
 def describe_fence(host: str, vm_id: int) -> str:

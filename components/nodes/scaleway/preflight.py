@@ -5,16 +5,16 @@ If it does not respond, the update continues with a warning.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from functools import partial
 
 import pulumi
 
 from talos_stacks.clients.scaleway import Client
 from talos_stacks.clients.scaleway.gateway import Gateway
-from talos_stacks.clients.scaleway.instances import ScalewayInstance, ServerType, list_servers, server_types, shortages
-from talos_stacks.findings import Finding, did_you_mean
+from talos_stacks.clients.scaleway.instances import ScalewayInstance, list_servers
+from talos_stacks.findings import Finding, Severity
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
+from talos_stacks.platforms.scaleway.checks import check_type, read_offers
 from talos_stacks.topology import ScalewayNode, Topology
 from talos_stacks.topology.platforms.scaleway.node import volume_entries
 
@@ -23,15 +23,6 @@ from .changes import check_network, check_root_volume, is_created
 from .deployed import Deployed
 from .instances import is_resized, query
 from .provider import SECRET_KEY, Locality, instance_of, locality_of, settings_of
-
-
-@dataclass(frozen=True)
-class _Offers:
-    """A zone's Instance types, and the names of those that are out of stock."""
-
-    zone: str
-    types: Mapping[str, ServerType]
-    shortages: Collection[str]
 
 
 async def require_possible(args: PlatformArgs, deployed: Deployed) -> None:
@@ -72,9 +63,20 @@ async def _check_offers(
     topology: Topology, started: Collection[ScalewayNode], deployed: Deployed, zone: str, key: pulumi.Output[str]
 ) -> list[Finding]:
     """Check the types of the Instances that start in one zone."""
-    errors: list[Finding] = []
-    if started and (offers := await query(key, "Instance types", partial(_offers, zone))):
-        errors += [error for node in started for error in _check_type(topology, node, deployed, offers)]
+    offers = await query(key, "Instance types", partial(read_offers, zone)) if started else None
+    if offers is None:
+        return []
+    errors = []
+    for node in started:
+        stays = is_resized(node, deployed) and not is_created(topology, node, deployed)
+        resized_from = deployed.servers[node.name].get("type", "") if stays else ""
+        # A new Instance that does not start costs the cluster nothing.
+        shortage = Severity.ERROR if node.name in deployed.servers else Severity.WARNING
+        for finding in check_type(topology, node, offers, resized_from=resized_from, shortage=shortage):
+            if finding.severity is Severity.WARNING:
+                pulumi.log.warn(str(finding))
+            else:
+                errors.append(finding)
     return errors
 
 
@@ -101,38 +103,6 @@ async def _servers(localities: Collection[Locality], client: Client) -> dict[str
 
 def _error(summary: str, errors: Iterable[Finding]) -> pulumi.RunError:
     return pulumi.RunError("\n  ".join([f"{summary}:", *dict.fromkeys(map(str, errors))]))
-
-
-async def _offers(zone: str, client: Client) -> _Offers:
-    return _Offers(zone, await server_types(client, zone), await shortages(client, zone))
-
-
-def _check_type(topology: Topology, node: ScalewayNode, deployed: Deployed, offers: _Offers) -> Iterator[Finding]:
-    """Check that an Instance can start with its type. The provider finds out only after it has stopped the old one."""
-    path, zone, offer = (*topology.place_of(node), "type"), offers.zone, offers.types.get(node.type)
-    others = f"`scw instance server-type list zone={zone}`"
-    if offer is None:
-        message = f"is not an Instance type in {zone}{did_you_mean(node.type.upper(), offers.types)}"
-        yield Finding.at(path, node.type, message, f"use one from {others}")
-    elif offer.architecture != (architecture := topology.architecture_of(node)):
-        message = f"is an {offer.architecture} type, but the node's image is for {architecture}"
-        yield Finding.at(path, node.type, message, f"use an {architecture} type, or an image for {offer.architecture}")
-    elif _changes_architecture(topology, node, deployed, offers):
-        message = f"is an {offer.architecture} type, and an Instance cannot change its architecture"
-        hint = "add a new node of this type, and retire the old one, which erases it and all its volumes"
-        yield Finding.at(path, node.type, message, hint)
-    elif node.type in offers.shortages:
-        finding = Finding.at(path, node.type, f"is out of stock in {zone}", f"wait, or use another one from {others}")
-        if node.name in deployed.servers:
-            yield finding
-        else:  # A new Instance that does not start costs the cluster nothing.
-            pulumi.log.warn(str(finding))
-
-
-def _changes_architecture(topology: Topology, node: ScalewayNode, deployed: Deployed, offers: _Offers) -> bool:
-    old = offers.types.get(deployed.servers.get(node.name, {}).get("type", ""))
-    is_in_place = is_resized(node, deployed) and not is_created(topology, node, deployed)
-    return is_in_place and old is not None and old.architecture != topology.architecture_of(node)
 
 
 def _check_new_node(

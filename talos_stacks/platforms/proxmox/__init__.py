@@ -1,1 +1,1 @@
-"""Proxmox VE."""
+"""Proxmox VE: its checks, the identity of its VMs, and the VMs that an update has left behind."""

@@ -3,6 +3,7 @@
 import copy
 import re
 
+import httpx
 import pytest
 
 from talos_stacks.findings import Severity
@@ -72,16 +73,41 @@ def test_cluster_that_fits_the_project_passes(api, cluster):
 def test_all_wrong_names_are_reported_together(api):
     results = diagnose(api, with_wrong_names())
     assert problems(results) == [
-        "the project has no flavor m1.lage",
-        "flavor diskless has a disk of 0 GiB, and Talos needs 10",
+        "nodes[0].flavor: m1.lage is not the name of exactly one flavor",
+        "nodes[1].flavor: diskless has a disk of 0 GiB, and Talos needs 10",
         "platform.externalNetwork: the network own is not external",
         f"OpenStack failed to show platform.securityGroups[0]: Security group {UNKNOWN} does not exist",
         "the project has no floating IP 203.0.113.10",
-        "the availability zone az9 is not available",
+        "platform.availabilityZone: az9 is not an available zone",
         "the project has no volume type ssd",
         "GiB of volumes: the update adds 2000, but 0 of 1000 are in use",
     ]
     assert any('did you mean "m1.large"' in result.hint for result in results)
+
+
+def test_same_mistake_of_several_nodes_is_one_result(api):
+    cluster = in_existing_network()
+    for node in cluster["nodes"]:
+        node["flavor"] = "m1.lage"
+    assert problems(diagnose(api, cluster)) == [
+        "nodes[0].flavor and nodes[1].flavor: m1.lage is not the name of exactly one flavor"
+    ]
+
+
+def test_port_must_exist_and_have_the_nodes_address_but_may_be_attached(api):
+    cluster, port = in_existing_network(), {}
+    cluster["nodes"][1]["port"], address = UNKNOWN, cluster["nodes"][1]["address"]
+
+    def respond(request):
+        if not request.url.path.endswith(f"/ports/{UNKNOWN}"):
+            return api(request)
+        return httpx.Response(200 if port else 404, json={"port": port})
+
+    assert problems(diagnose(respond, cluster)) == [f"nodes[1].port: {UNKNOWN} is not a port of this project"]
+    port |= {"device_id": "kubeadm-server", "fixed_ips": [{"ip_address": "10.30.0.250"}]}
+    assert problems(diagnose(respond, cluster)) == [f"nodes[1].port: {UNKNOWN} does not have the address {address}"]
+    port["fixed_ips"].append({"ip_address": address})
+    assert problems(diagnose(respond, cluster)) == []
 
 
 def test_subnet_must_match_the_nodes_network(api):

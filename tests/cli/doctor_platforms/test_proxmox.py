@@ -22,7 +22,7 @@ class Proxmox:
 
     def __init__(self):
         self.version, self.guests, self.pools, self.mappings = "9.0.3", set(), [], []
-        self.acl = {"/": set(ROLE)}
+        self.acl, self.visible_guests = {"/": set(ROLE)}, []
         self.host = {"node": "pve", "status": "online", "maxcpu": 8, "maxmem": 64 * GIB, "mem": 4 * GIB}
         self.local = {"storage": "local", "type": "dir", "content": "iso,backup,import", "active": 1, "avail": 50 * GIB}
         self.lvm = {"storage": "local-lvm", "type": "lvmthin", "content": "images", "active": 1, "avail": 500 * GIB}
@@ -35,8 +35,8 @@ class Proxmox:
         match request.url.path.removeprefix("/api2/json/").split("/"):
             case ["version"]:
                 data = {"version": self.version, "release": self.version[:3], "repoid": "0123456789abcdef"}
-            case ["cluster", "resources"] if query["type"] == "node":
-                data = [self.host]
+            case ["cluster", "resources"]:
+                data = {"node": [self.host], "vm": self.visible_guests}[query["type"]]
             case ["access", "permissions"]:  # The most specific entry of the ACL replaces inherited ones.
                 nearest = max((path for path in self.acl if query["path"].startswith(path)), key=len)
                 data = {query["path"]: dict.fromkeys(self.acl[nearest], 1)}
@@ -85,13 +85,21 @@ def test_all_problems_of_a_host_are_reported_together(api, cluster):
         "the token lacks Sys.AccessNetwork on /nodes/pve",
         "the token lacks VM.Config.HWType on /vms/111 and /vms/121",
         "host pve starts no VM with more than 8 cores",
-        "datastore local does not allow the content type import",
-        "host pve has no datastore tank that the token can see",
-        "host pve has no bridge vmbr1 that the token can see",
-        "VM 121 already exists",
+        "platform.imageDatastore: local cannot hold boot images on pve",
+        "nodes[1].volumes.data.datastore: tank cannot hold VM disks on pve",
+        "platform.bridge: vmbr1 is not a bridge on pve",
+        "nodes[1].vmId: 121 already exists",
         "the pool small already exists, and the stack creates it",
     ]
-    assert any(result.hint.startswith("pvesm set local --content iso,backup,import") for result in results)
+    assert any("`pvesm set local --content iso,backup,import`" in result.hint for result in results)
+
+
+def test_vm_with_the_nodes_id_and_name_is_not_called_an_orphan_without_a_state(api, cluster):
+    api.guests = {121}
+    api.visible_guests = [{"vmid": 121, "name": "small-worker", "node": "pve", "tags": "small;talos"}]
+    (result,) = (result for result in diagnose(api, cluster) if result.severity is Severity.ERROR)
+    assert result.message == "nodes[1].vmId: 121 already exists as small-worker on pve"
+    assert result.hint.startswith("that VM may be in use, so keep it")
 
 
 def test_privileges_may_come_from_the_pool_or_vlan(api, cluster):
@@ -150,8 +158,8 @@ def test_pci_mapping_needs_a_device_on_the_host(api, cluster):
     cluster["nodes"][1]["pci"] = [{"mapping": "gpu0"}, {"mapping": "gpu1"}]
     api.mappings = [{"id": "gpu0", "map": ["id=10de:2204,node=pve2,path=0000:01:00.0"]}]
     assert problems(diagnose(api, cluster)) == [
-        "the PCI mapping gpu0 has no device on pve",
-        "there is no PCI mapping gpu1 that the token can see",
+        "nodes[1].pci[0].mapping: gpu0 is not a PCI mapping with a device on pve",
+        "nodes[1].pci[1].mapping: gpu1 is not a PCI mapping with a device on pve",
     ]
 
 
@@ -192,7 +200,8 @@ def test_pool_that_cannot_be_created_is_reported(api, cluster, pool, problem):
 def test_content_type_is_not_suggested_for_a_datastore_that_drops_it(api, cluster):
     cluster["platform"]["imageDatastore"] = "local-lvm"
     (hint,) = (result.hint for result in diagnose(api, cluster) if result.severity == Severity.ERROR)
-    assert hint.startswith("a datastore of type lvmthin never does; available: local")
+    assert hint.startswith("a datastore of type lvmthin never allows") and "pvesm" not in hint
+    assert "available: local" in hint
 
 
 @pytest.mark.parametrize(

@@ -74,9 +74,9 @@ def test_all_problems_of_a_project_are_reported_together(api, cluster):
         "the key lacks BlockStorageFullAccess and IPAMFullAccess in the project",
         "platform.gateway.ip has the address 203.0.113.99, not 203.0.113.10",
         "platform.gateway.ip is in use by the gateway other",
-        "fr-par-1 has no Instance type PRO2-XSS",
-        "COPARM1-2C-8G is an arm64 type, but the image is not",
-        "PRO2-XXS is out of stock in fr-par-1",
+        "nodes[0].type: PRO2-XXS is out of stock in fr-par-1",
+        'nodes[1].type: PRO2-XSS is not an Instance type in fr-par-1 (did you mean "PRO2-XXS"?)',
+        "nodes[2].type: COPARM1-2C-8G is an arm64 type, but the node's image is for amd64",
         "the update adds 1 PRO2-XXS Instance, but 2 of 2 are in use",
     ]
 
@@ -120,7 +120,7 @@ def test_stock_and_quota_are_checked_in_each_nodes_zone(api, cluster):
         return api(request)
 
     assert problems(diagnose(sold_out_in_one_zone, cluster)) == [
-        "PRO2-XXS is out of stock in fr-par-3",
+        "nodes[2].type: PRO2-XXS is out of stock in fr-par-3",
         "the update adds 3 PRO2-XXS Instances, but 0 of 2 are in use",
     ]
     api.stock = {}

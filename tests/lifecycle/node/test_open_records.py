@@ -4,49 +4,41 @@ import re
 import time
 from dataclasses import replace
 from unittest.mock import Mock
+
 import pytest
+
 from talos_stacks.cli.commands.doctor.deployed_nodes import _check_open_records
-from talos_stacks.cli.commands.preview import all_stacks
-from talos_stacks.cli.commands.preview import json_format
-from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview import text
+from talos_stacks.cli.commands.preview import all_stacks, json_format, markdown, text
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.display import _etcd_summary
-from talos_stacks.cli.commands.status.evaluate import Status
-from talos_stacks.cli.commands.status.evaluate import rollout_blockers
+from talos_stacks.cli.commands.status.evaluate import Status, rollout_blockers
+from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
-from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.members import NodeView
+from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView
 from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.health.workload.spec import SKIP
-from talos_stacks.lifecycle.node.annotations import ANNOTATION
-from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.annotations import SOAK
-from talos_stacks.lifecycle.node.annotations import UNVERIFIED
-from talos_stacks.lifecycle.node.annotations import CommandMarker
-from talos_stacks.lifecycle.node.annotations import Marker
-from talos_stacks.lifecycle.node.annotations import Phase
-from talos_stacks.lifecycle.node.annotations import command_annotation
-from talos_stacks.lifecycle.node.open_records import Work
-from talos_stacks.lifecycle.node.open_records import combine_per_node
-from talos_stacks.lifecycle.node.open_records import read_deployed_records
-from talos_stacks.lifecycle.node.open_records import read_open_records
-from talos_stacks.state.begun_update import BegunUpdate
-from talos_stacks.state.begun_update import ChangedNodes
-from talos_stacks.state.begun_update import Targets
+from talos_stacks.lifecycle.node.annotations import (
+    ANNOTATION,
+    CORDON,
+    SOAK,
+    UNVERIFIED,
+    CommandMarker,
+    Marker,
+    Phase,
+    command_annotation,
+)
+from talos_stacks.lifecycle.node.open_records import Work, combine_per_node, read_deployed_records, read_open_records
+from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import ProgramReport
 from talos_stacks.state.report.model import OpenRecord
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
-from tests.lifecycle.node.workloads import REBOOT
-from tests.lifecycle.node.workloads import add_shop
-from tests.lifecycle.node.workloads import new_gate
+from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
 from tests.memory_cluster.errors import HttpError
-from talos_stacks.findings import Severity
 
 RECORD = OpenRecord("w1", Work.WORKLOADS, "the shop is missing", "revert the change")
 OF_NODES = set(Work) - {Work.MANIFEST}

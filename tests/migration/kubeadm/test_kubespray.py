@@ -2,32 +2,23 @@
 
 import json
 from collections.abc import Mapping
-from datetime import UTC
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any
+
 import httpx
 import pytest
+
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.kubeadm import read
-from talos_stacks.findings import Finding
-from talos_stacks.findings import FindingsError
+from talos_stacks.findings import Finding, FindingsError, Severity
 from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import MigrationTarget
-from talos_stacks.migration.kubeadm.preflight import Report
-from talos_stacks.migration.kubeadm.preflight import preflight
-from talos_stacks.topology import Topology
-from talos_stacks.topology import load
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget, Report, preflight
+from talos_stacks.topology import Topology, load
 from tests.migration.kubeadm.clusters import converted
-from tests.migration.kubeadm.conversions import CONTROL_PLANES
-from tests.migration.kubeadm.conversions import NODES
-from tests.migration.kubeadm.conversions import at
-from tests.migration.kubeadm.conversions import patch
-from tests.migration.kubeadm.kubespray import SCHEDULER_CONFIGURATION
-from tests.migration.kubeadm.kubespray import cluster_configuration
-from tests.migration.kubeadm.kubespray import systemd_etcd
+from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch
+from tests.migration.kubeadm.kubespray import SCHEDULER_CONFIGURATION, cluster_configuration, systemd_etcd
 from tests.topology.stacks import valid
-from talos_stacks.findings import Severity
 
 Json = dict[str, Any]
 ROLE = "node-role.kubernetes.io/control-plane"

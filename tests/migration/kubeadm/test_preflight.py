@@ -1,37 +1,34 @@
 import base64
 import json
 from collections.abc import Mapping
-from datetime import UTC
-from datetime import datetime
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from typing import Any
+
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
-from talos_stacks.machinery.releases.compatibility import ETCD
-from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
-from talos_stacks.machinery.releases.versions import Version
-from talos_stacks.machinery.releases.versions import read_version
+
+from talos_stacks.findings import Severity
+from talos_stacks.machinery.releases.compatibility import ETCD, MIGRATION_TALOS
+from talos_stacks.machinery.releases.versions import Version, read_version
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import CHECKS
-from talos_stacks.migration.kubeadm.preflight import MigrationTarget
-from talos_stacks.migration.kubeadm.preflight import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight import Report
-from talos_stacks.migration.kubeadm.preflight import preflight
-from talos_stacks.migration.kubeadm.preflight import remediation_files
+from talos_stacks.migration.kubeadm.preflight import (
+    CHECKS,
+    MigrationTarget,
+    PreflightCluster,
+    Report,
+    preflight,
+    remediation_files,
+)
 from talos_stacks.simulator.machine.pods import Pod
 from talos_stacks.topology import load as load_topology
-from tests.migration.kubeadm.clusters import arguments
-from tests.migration.kubeadm.clusters import configuration
-from tests.migration.kubeadm.clusters import converted
-from tests.migration.kubeadm.encrypted import encryption_file
-from tests.migration.kubeadm.encrypted import parse_entries
+from tests.migration.kubeadm.clusters import arguments, configuration, converted
+from tests.migration.kubeadm.encrypted import encryption_file, parse_entries
 from tests.topology.stacks import valid
-from talos_stacks.findings import Severity
 
 NOW = datetime(2026, 12, 1, tzinfo=UTC)
 GROUPS = "system:bootstrappers:kubeadm:default-node-token,system:bootstrappers:nodes"

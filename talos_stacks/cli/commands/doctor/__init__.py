@@ -2,48 +2,43 @@
 
 import argparse
 import os
-from collections.abc import Iterator
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from itertools import chain
+
 from talos_stacks.cli.commands.doctor.backend import check_backend
 from talos_stacks.cli.commands.doctor.bmcs import check_bmcs
 from talos_stacks.cli.commands.doctor.deployed_nodes import check_deployed_cluster
 from talos_stacks.cli.commands.doctor.hardware import check_hardware
-from talos_stacks.cli.commands.doctor.machine import check_language_host
-from talos_stacks.cli.commands.doctor.machine import check_namespaces
-from talos_stacks.cli.commands.doctor.machine import check_plugins
-from talos_stacks.cli.commands.doctor.machine import check_pulumi
-from talos_stacks.cli.commands.doctor.machine import check_tools
-from talos_stacks.cli.commands.doctor.machine import check_virtualenv
-from talos_stacks.cli.commands.doctor.network import check_ca_bundle
-from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
-from talos_stacks.cli.commands.doctor.network import check_nodes
+from talos_stacks.cli.commands.doctor.machine import (
+    check_language_host,
+    check_namespaces,
+    check_plugins,
+    check_pulumi,
+    check_tools,
+    check_virtualenv,
+)
+from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes
 from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
-from talos_stacks.cli.commands.doctor.results import CheckTarget
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.deployed.program_topology import export_if_possible
-from talos_stacks.cli.deployed.program_topology import with_program_topology
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
-from talos_stacks.cli.options import add_output_option
-from talos_stacks.cli.options import add_stack_option
-from talos_stacks.cli.options import named_stack
-from talos_stacks.cli.options import resolve_project
-from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.cli.output.terminal import print_json
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
+from talos_stacks.cli.options import (
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    named_stack,
+    resolve_project,
+)
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.findings import Finding, Severity
 from talos_stacks.project import stack_names
-from talos_stacks.cli.commands.doctor.results import failure
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.cli.commands.doctor.results import passed
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Severity
 
 _CHECKS = (
     check_pulumi,

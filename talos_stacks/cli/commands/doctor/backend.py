@@ -2,27 +2,20 @@
 
 import json
 from collections.abc import Iterator
-from talos_stacks.cli.commands.doctor.results import CheckTarget
-from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.deployed.backend import run_in_project
-from talos_stacks.cli.deployed.backend import secret_config
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
+from talos_stacks.cli.deployed.backend import pulumi_executable, run_in_project, secret_config
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.organization import qualify
-from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.stack import project_name
+from talos_stacks.engine.stack import PulumiStack, project_name
 from talos_stacks.engine.stack_errors import explain_other_organization
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import find_tool
-from talos_stacks.findings import plural
+from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.findings import Finding, Severity, plural
 from talos_stacks.project import is_simulated
 from talos_stacks.topology.platforms import platform_secrets
-from talos_stacks.cli.commands.doctor.results import failure
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.cli.commands.doctor.results import passed
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Severity
+
 
 def check_backend(subject: CheckTarget) -> Iterator[Finding]:
     """Check that the user is logged in, the stack exists and its secrets can be decrypted."""

@@ -1,33 +1,22 @@
 """Check each node's BMC, its virtual media, and that it manages the machine at the node's address. Changes nothing."""
 
 import asyncio
-from collections.abc import Collection
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
+
 from talos_stacks.cli.commands.doctor.hardware import new_nodes
 from talos_stacks.cli.commands.doctor.network import is_reachable
-from talos_stacks.cli.commands.doctor.results import CheckTarget
-from talos_stacks.cli.deployed.bmcs import read_secrets
-from talos_stacks.cli.deployed.bmcs import stack_with_bmcs
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice
+from talos_stacks.cli.deployed.bmcs import read_secrets, stack_with_bmcs
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
-from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import find_tool
-from talos_stacks.lifecycle.servers.spec import BootIso
-from talos_stacks.lifecycle.servers.spec import check_redfish_extra
-from talos_stacks.topology import Bmc
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.findings import Finding, Location, Severity
+from talos_stacks.lifecycle.servers.spec import BootIso, check_redfish_extra
+from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
-from talos_stacks.cli.commands.doctor.results import failure
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Location
-from talos_stacks.findings import Severity
 
 _TIMEOUT_SECONDS = 5.0
 

@@ -2,30 +2,22 @@
 
 import asyncio
 from collections.abc import Iterator
-from talos_stacks.cli.commands.doctor.results import CheckTarget
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
-from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.core import tokens
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import find_tool
-from talos_stacks.findings import plural
-from talos_stacks.lifecycle.inspection.fit import REJECTED
-from talos_stacks.lifecycle.inspection.fit import Fit
-from talos_stacks.lifecycle.inspection.fit import check_fit
+from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.findings import Finding, plural
+from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
-from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.placeholder import with_all_markers
+from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_markers
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
-from talos_stacks.cli.commands.doctor.results import failure
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.cli.commands.doctor.results import passed
-from talos_stacks.findings import Finding
 
 _CONCURRENCY = 64
 _TIMEOUT_SECONDS = 5.0

@@ -4,33 +4,20 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from talos_stacks.cli.commands.doctor.results import CheckTarget
-from talos_stacks.cli.deployed.plugins import find
-from talos_stacks.cli.deployed.plugins import package_version
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
+from talos_stacks.cli.deployed.plugins import find, package_version
 from talos_stacks.engine.shims import find_language_host
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import ToolError
-from talos_stacks.engine.tools import find_tool
-from talos_stacks.engine.tools import format_version
-from talos_stacks.engine.tools import version_of
-from talos_stacks.engine.tools import version_problem
-from talos_stacks.engine.tools.settings import DOWNLOADS_VARIABLE
-from talos_stacks.engine.tools.settings import PIN_VARIABLE
-from talos_stacks.engine.tools.settings import download_host
-from talos_stacks.engine.tools.settings import is_fallback_allowed
-from talos_stacks.findings import FindingsError
+from talos_stacks.engine.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
+from talos_stacks.engine.tools.settings import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
+from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.lock import read_lock
 from talos_stacks.project.release import installed_release
 from talos_stacks.topology.platforms import PROVIDERS
-from talos_stacks.cli.commands.doctor.results import failure
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.cli.commands.doctor.results import passed
-from talos_stacks.findings import Finding
 
 _OWN_PROGRAM = "create it with talos-stacks in it, as in docs/how-to/library.md#set-up-the-project"
 

@@ -6,27 +6,18 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from email.utils import parsedate_to_datetime
-from talos_stacks.cli.commands.doctor.results import CheckTarget
-from talos_stacks.cli.deployed import running_configs
-from talos_stacks.cli.deployed import state
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
+from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.macos_hints import GUIDE
-from talos_stacks.cli.macos_hints import is_macos
-from talos_stacks.cli.macos_hints import with_local_network_hint
-from talos_stacks.clients.image_factory import FactoryError
-from talos_stacks.clients.image_factory import read_date
+from talos_stacks.cli.macos_hints import GUIDE, is_macos, with_local_network_hint
+from talos_stacks.clients.image_factory import FactoryError, read_date
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import find_tool
-from talos_stacks.findings import join_names
+from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.topology import IMAGE_FACTORY
-from talos_stacks.topology import Node
+from talos_stacks.topology import IMAGE_FACTORY, Node
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
-from talos_stacks.cli.commands.doctor.results import failure
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.cli.commands.doctor.results import passed
-from talos_stacks.findings import Finding
 
 _TIMEOUT_SECONDS = 5.0
 _MAX_SKEW_SECONDS = 60.0

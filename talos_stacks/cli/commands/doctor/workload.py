@@ -2,12 +2,14 @@
 
 import asyncio
 from collections.abc import Iterator
+
+from talos_stacks.cli.commands.doctor.results import notice
+from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.findings import Finding
+
 
 def check_workload(topology: Topology, deployed: DeployedState) -> Iterator[Finding]:
     """Report the erased disks that Longhorn no longer uses."""

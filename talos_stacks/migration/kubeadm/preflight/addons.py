@@ -1,24 +1,17 @@
 """Check for workloads that break on Talos or block a drain: anonymous probes and disruption budgets."""
 
 import re
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
+
 from talos_stacks.clients.kubernetes.budgets import has_unhealthy_pods
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.findings import show
+from talos_stacks.findings import Finding, show
 from talos_stacks.migration.kubeadm.kube_vip import find_kube_vip
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.cluster import Workload
-from talos_stacks.migration.kubeadm.preflight.cluster import location_of
-from talos_stacks.migration.kubeadm.preflight.cluster import name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT
-from talos_stacks.migration.kubeadm.preflight.report import blocker
-from talos_stacks.migration.kubeadm.preflight.report import unknown
-from talos_stacks.migration.kubeadm.preflight.report import warning
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
-from talos_stacks.findings import Finding
 
 _HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
 _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")

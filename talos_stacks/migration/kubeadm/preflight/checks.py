@@ -1,45 +1,32 @@
 """The list of preflight checks, and the functions that run them."""
 
-from collections.abc import Callable
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
 from talos_stacks.clients.kubernetes.nodes import ZONE_LABEL
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Location
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, Location, Severity, join_names
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.addons import LONGHORN_GUIDE
-from talos_stacks.migration.kubeadm.addons import longhorn_managers
-from talos_stacks.migration.kubeadm.addons import missing_for_longhorn
-from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
-from talos_stacks.migration.kubeadm.nodes import labels_of
+from talos_stacks.migration.kubeadm.addons import LONGHORN_GUIDE, longhorn_managers, missing_for_longhorn
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight import addons
-from talos_stacks.migration.kubeadm.preflight import api_server
-from talos_stacks.migration.kubeadm.preflight import calico
-from talos_stacks.migration.kubeadm.preflight import cilium
-from talos_stacks.migration.kubeadm.preflight import cloud
-from talos_stacks.migration.kubeadm.preflight import etcd
-from talos_stacks.migration.kubeadm.preflight import host_paths
-from talos_stacks.migration.kubeadm.preflight import kube_vip
-from talos_stacks.migration.kubeadm.preflight import local_api
-from talos_stacks.migration.kubeadm.preflight import machines
-from talos_stacks.migration.kubeadm.preflight import settings
-from talos_stacks.migration.kubeadm.preflight import token
-from talos_stacks.migration.kubeadm.preflight import workload_ports
-from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget
-from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.cluster import location_of
-from talos_stacks.migration.kubeadm.preflight.cluster import name_of
-from talos_stacks.migration.kubeadm.preflight.report import Report
-from talos_stacks.migration.kubeadm.preflight.report import apply_waivers
-from talos_stacks.migration.kubeadm.preflight.report import warning
+from talos_stacks.migration.kubeadm.preflight import (
+    addons,
+    api_server,
+    calico,
+    cilium,
+    cloud,
+    etcd,
+    host_paths,
+    kube_vip,
+    local_api,
+    machines,
+    settings,
+    token,
+    workload_ports,
+)
+from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import Report, apply_waivers, warning
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
-from talos_stacks.findings import Severity
 
 _PROXMOX_DRIVER = "csi.proxmox.sinextra.dev"
 

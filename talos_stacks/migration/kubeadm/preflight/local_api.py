@@ -1,29 +1,21 @@
 """Check for clients that reach the API through a proxy on their own node, which a Talos worker does not have."""
 
 import re
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 from urllib.parse import urlsplit
+
 from talos_stacks.clients.kubernetes.kubeadm import config_map_names
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.core.trees import walk
-from talos_stacks.findings import Location
+from talos_stacks.findings import Finding, Location
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.cluster import convert_endpoint
-from talos_stacks.migration.kubeadm.cluster import is_loopback
+from talos_stacks.migration.kubeadm.cluster import convert_endpoint, is_loopback
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.cluster import Workload
-from talos_stacks.migration.kubeadm.preflight.cluster import location_of
-from talos_stacks.migration.kubeadm.preflight.cluster import name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT
-from talos_stacks.migration.kubeadm.preflight.report import blocker
-from talos_stacks.migration.kubeadm.preflight.report import unknown
-from talos_stacks.migration.kubeadm.preflight.report import warning
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
-from talos_stacks.findings import Finding
 
 _API_PORT = str(KUBERNETES_API_PORT)
 _KUBEPRISM_PORT = "7445"

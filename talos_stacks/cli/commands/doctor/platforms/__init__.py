@@ -2,31 +2,23 @@
 
 import asyncio
 import os
-from collections.abc import Callable
-from collections.abc import Coroutine
-from collections.abc import Iterable
-from collections.abc import Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
-from talos_stacks.cli.commands.doctor.platforms.base import Access
-from talos_stacks.cli.commands.doctor.results import CheckTarget
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.labs import is_inside_lab
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import find_tool
-from talos_stacks.findings import join_names
+from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.findings import Finding, Severity, join_names
+from talos_stacks.platforms.checks import Access
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.cli.commands.doctor.results import failure
-from talos_stacks.cli.commands.doctor.results import notice
-from talos_stacks.cli.commands.doctor.results import passed
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Severity
 
 _Check = Callable[[Access], Coroutine[None, None, list[Finding]]]
 _MIN_SECRET_LENGTH = 6

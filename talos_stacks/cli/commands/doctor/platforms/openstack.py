@@ -1,36 +1,33 @@
 """Check OpenStack: the login, its services, and the flavors, zones, volume types and networks in the stack file."""
 
-from collections.abc import AsyncIterator
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from http import HTTPStatus
 from ipaddress import ip_network
 from typing import Any
-from talos_stacks.cli.commands.doctor.platforms.base import Access
-from talos_stacks.cli.commands.doctor.platforms.base import cannot_connect
-from talos_stacks.cli.commands.doctor.platforms.base import check_machine_size
-from talos_stacks.cli.commands.doctor.platforms.base import choose_from
-from talos_stacks.cli.commands.doctor.platforms.base import names_of
-from talos_stacks.cli.commands.doctor.platforms.base import run_checks
+
 from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
 from talos_stacks.cli.commands.doctor.platforms.openstack_quota import quota_checks
 from talos_stacks.cli.macos_hints import with_ca_hint
-from talos_stacks.clients.openstack import CloudError
-from talos_stacks.clients.openstack import Session
+from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp
-from talos_stacks.findings import join_names
-from talos_stacks.platforms.clients import openstack_login
-from talos_stacks.platforms.clients import platform_client
+from talos_stacks.findings import Finding, join_names
+from talos_stacks.platforms.checks import (
+    Access,
+    cannot_connect,
+    check_machine_size,
+    choose_from,
+    notice,
+    problem,
+    run_checks,
+    unchecked,
+)
+from talos_stacks.platforms.clients import openstack_login, platform_client
+from talos_stacks.platforms.openstack.checks import check_flavor, check_port, check_zone
 from talos_stacks.state import StateIndex
-from talos_stacks.topology import OpenStackSettings
-from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.openstack.node import MIN_DISK_GIB
-from talos_stacks.cli.commands.doctor.platforms.base import notice
-from talos_stacks.cli.commands.doctor.platforms.base import problem
-from talos_stacks.cli.commands.doctor.platforms.base import unchecked
-from talos_stacks.findings import Finding
+from talos_stacks.topology import OpenStackSettings, Topology
 
 _SECRET = "openstackSecret"  # noqa: S105 - the name of a config key
+_NOT_VISIBLE = {HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN}
 _PORT_SECURITY = "port_security_enabled"
 _UNCHECKED = "whether enough hosts have room for the servers, and the quota of images and of each volume type"
 
@@ -118,26 +115,23 @@ async def _check_flavors(project: Project) -> AsyncIterator[Finding]:
     flavors = await project.flavors()
     # A server keeps running after its flavor is withdrawn.
     changing = [node for node in project.nodes if not node.adopt and project.flavor_of(node) != node.flavor]
-    for name in dict.fromkeys(node.flavor for node in changing):
-        nodes, flavor = [node for node in changing if node.flavor == name], flavors.get(name)
-        if flavor is None:
-            hint = f"correct `flavor` of {names_of(nodes)}; {choose_from(name, flavors)}"
-            yield problem(f"the project has no flavor {name}", hint)
-            continue
+    for node in changing:
+        needs_disk, flavor = not project.settings.boot_volume_of(node), flavors.get(node.flavor)
+        for finding in check_flavor(project.topology, node, flavor, needs_disk=needs_disk, known=flavors):
+            yield finding
+    for name in dict.fromkeys(node.flavor for node in changing if node.flavor in flavors):
+        nodes, flavor = [node for node in changing if node.flavor == name], flavors[name]
         for finding in check_machine_size(f"flavor {name}", nodes, flavor["vcpus"], flavor["ram"] * 2**20):
             yield finding
-        if flavor["disk"] < MIN_DISK_GIB and (local := [n for n in nodes if not project.settings.boot_volume_of(n)]):
-            message = f"flavor {name} has a disk of {flavor['disk']} GiB, and Talos needs {MIN_DISK_GIB}"
-            yield problem(message, f"set `bootVolume`, or choose another flavor for {names_of(local)}")
 
 
 async def _check_zones(project: Project) -> AsyncIterator[Finding]:
     listed = await project.session.get("compute", "/os-availability-zone", "list availability zones")
-    available = {zone["zoneName"] for zone in listed["availabilityZoneInfo"] if zone["zoneState"]["available"]}
-    for zone in map(project.settings.zone_of, project.new_nodes):
-        if zone and zone.partition(":")[0] not in available:  # Administrators can append a host.
-            hint = f"correct `availabilityZone`; {choose_from(zone, available)}"
-            yield problem(f"the availability zone {zone} is not available", hint)
+    available = sorted(zone["zoneName"] for zone in listed["availabilityZoneInfo"] if zone["zoneState"]["available"])
+    for node in project.new_nodes:
+        if zone := project.settings.zone_of(node):
+            for finding in check_zone(project.topology, node, zone, available):
+                yield finding
 
 
 async def _check_volume_types(project: Project, types: set[str]) -> AsyncIterator[Finding]:
@@ -157,17 +151,37 @@ async def _check_networks(project: Project) -> AsyncIterator[Finding]:
         try:
             (resource,) = (await session.get(service, f"/v2.0/{path}", f"show {key}")).values()
         except CloudError as error:
-            if error.status not in {HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN}:
+            if error.status not in _NOT_VISIBLE:
                 raise
             yield problem(str(error), f"correct {key}, or use credentials of the project that owns it")
             continue
         if mismatch := _mismatch(project, key, resource):
             yield problem(f"{key}: {mismatch}", "correct the stack file")
+    async for finding in _check_ports(project):
+        yield finding
     if address := settings.floating_address:
         path = f"/v2.0/floatingips?floating_ip_address={address}"
         if not (await session.get("network", path, "list floating IPs"))["floatingips"]:
             hint = "create one with `openstack floating ip create`, and set it in platform.floatingAddress"
             yield problem(f"the project has no floating IP {address}", hint)
+
+
+async def _check_ports(project: Project) -> AsyncIterator[Finding]:
+    """A port may still be attached to the kubeadm server that its node replaces, so its device is not checked."""
+    for node in project.nodes:
+        if node.port and project.session.has_service("network"):
+            for finding in check_port(project.topology, node, await _port_addresses(project.session, node.port)):
+                yield finding
+
+
+async def _port_addresses(session: Session, port_id: str) -> list[str] | None:
+    try:
+        port = (await session.get("network", f"/v2.0/ports/{port_id}", "show the port"))["port"]
+    except CloudError as error:
+        if error.status not in _NOT_VISIBLE:
+            raise
+        return None
+    return [entry["ip_address"] for entry in port["fixed_ips"]]
 
 
 def _references(project: Project) -> dict[str, str]:
@@ -181,7 +195,6 @@ def _references(project: Project) -> dict[str, str]:
         ("platform.vipPort", "ports", settings.vip_port),
         ("platform.loadBalancerPool", "lbaas/pools", settings.load_balancer_pool),
         *((f"platform.securityGroups[{i}]", "security-groups", g) for i, g in enumerate(settings.security_groups)),
-        *((f"`port` of {node.name}", "ports", node.port) for node in project.nodes),
     ]
     return {key: f"{collection}/{resource_id}" for key, collection, resource_id in references if resource_id}
 

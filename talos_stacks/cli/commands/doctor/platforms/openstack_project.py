@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
-from talos_stacks.cli.commands.doctor.platforms.base import Access
 from talos_stacks.clients.openstack import Session
+from talos_stacks.platforms.checks import Access
 from talos_stacks.topology import OpenStackNode, OpenStackSettings, Topology
 from talos_stacks.topology.platforms.openstack.node import BootVolume, DataVolume
 

@@ -3,11 +3,12 @@
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
 
-from talos_stacks.cli.commands.doctor.platforms.base import Checks, problem
 from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
 from talos_stacks.clients.openstack import quotas
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.security_groups import security_group_rules
+from talos_stacks.platforms.checks import Checks, problem
+from talos_stacks.platforms.openstack.checks import exceeds_quota, server_usage, volume_usage
 
 _EGRESS_RULES = 2
 """The rules that Neutron adds to each new security group."""
@@ -32,8 +33,7 @@ async def _check_compute(project: Project) -> AsyncIterator[Finding]:
     for node in project.nodes:
         wanted, current = flavors.get(node.flavor), flavors.get(project.flavor_of(node) or "")
         if wanted and (current or node in project.new_nodes):
-            for what, key in (("cores", "vcpus"), ("MiB of memory", "ram")):
-                needed[what] += max(wanted[key] - (current[key] if current else 0), 0)
+            needed += server_usage(wanted) - server_usage(current)
     limits = await project.session.limits("compute")
     for finding in _compare_limits(needed, limits):
         yield finding
@@ -46,7 +46,7 @@ async def _check_compute(project: Project) -> AsyncIterator[Finding]:
 async def _check_volumes(project: Project) -> AsyncIterator[Finding]:
     needed = Counter[str]()
     for current_size, volume in project.new_volumes():
-        needed.update({"volumes": 0 if current_size else 1, "GiB of volumes": volume.size - current_size})
+        needed += volume_usage(volume.size) - volume_usage(current_size)
     for finding in _compare_limits(needed, await project.session.limits(project.session.volume_service)):
         yield finding
 
@@ -90,6 +90,5 @@ def _compare_limits(needed: Counter[str], limits: dict[str, int]) -> Iterator[Fi
 
 
 def _compare(what: str, needed: int, limit: int, used: int) -> Iterator[Finding]:
-    """Report a quota that is too small. A negative limit means unlimited."""
-    if limit >= 0 and needed > max(limit - used, 0):
+    if exceeds_quota(needed, limit, used):
         yield problem(f"{what}: the update adds {needed}, but {used} of {limit} are in use", _HINT)

@@ -3,46 +3,35 @@
 import asyncio
 import re
 from collections import Counter
-from collections.abc import AsyncIterator
-from collections.abc import Iterator
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
-from talos_stacks.cli.commands.doctor.platforms.base import Access
-from talos_stacks.cli.commands.doctor.platforms.base import cannot_connect
-from talos_stacks.cli.commands.doctor.platforms.base import choose_from
-from talos_stacks.cli.commands.doctor.platforms.base import names_of
-from talos_stacks.cli.commands.doctor.platforms.base import run_checks
-from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege
-from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_privileges
-from talos_stacks.cli.macos_hints import with_ca_hint
-from talos_stacks.cli.macos_hints import with_local_network_hint
-from talos_stacks.clients.proxmox import Client
-from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.clients.proxmox import is_token
-from talos_stacks.findings import join_names
-from talos_stacks.platforms.clients import platform_client
-from talos_stacks.platforms.clients import proxmox_login
+
+from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
+from talos_stacks.cli.macos_hints import with_ca_hint, with_local_network_hint
+from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.findings import Finding, Path, join_names
+from talos_stacks.platforms.checks import (
+    Access,
+    cannot_connect,
+    choose_from,
+    names_of,
+    notice,
+    problem,
+    run_checks,
+    unchecked,
+)
+from talos_stacks.platforms.clients import platform_client, proxmox_login
+from talos_stacks.platforms.proxmox import checks
 from talos_stacks.state import StateIndex
 from talos_stacks.state.inputs import DISK_TAG
-from talos_stacks.topology import ProxmoxNode
-from talos_stacks.topology import ProxmoxSettings
-from talos_stacks.topology import Topology
+from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
 from talos_stacks.topology.platforms.proxmox.node import vm_tags
 from talos_stacks.topology.platforms.proxmox.settings import starts_with_letter
-from talos_stacks.cli.commands.doctor.platforms.base import notice
-from talos_stacks.cli.commands.doctor.platforms.base import problem
-from talos_stacks.cli.commands.doctor.platforms.base import unchecked
-from talos_stacks.findings import Finding
 
 _TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
 _MIN_VERSION = (8, 4)
 """The first release with the content type ``import`` for disk images."""
-_TYPES_WITHOUT = {
-    "import": {"iscsi", "iscsidirect", "lvm", "lvmthin", "pbs", "rbd", "zfs", "zfspool"},
-    "images": {"cephfs", "esxi", "pbs"},
-}
-"""The storage types that cannot hold a content type. ``pvesm set`` accepts it for them, and drops it."""
 _UNUSED_DISK_TAG = f"{DISK_TAG}scsi0.0.0000"
 """Stands for the tags that record a change of disks. Each change needs one that nobody can know beforehand."""
 _GIB, _MIB = 2**30, 2**20
@@ -64,7 +53,7 @@ async def check(topology: Topology, access: Access) -> list[Finding]:
             return cannot_connect("proxmox", f"{settings.endpoint} is not Proxmox VE", "correct platform.endpoint")
         site = _Site(client, topology, settings, access, hosts)
         pool = settings.pool_of(topology.name)
-        checks = {
+        named = {
             "proxmox": (_check_version(version), f"Proxmox VE {version.get('version')} at {settings.endpoint}"),
             "privileges": (check_privileges(client, settings, pool, site.nodes), "the token has all that are needed"),
             "hosts": (site.check_hosts(), "online, with enough cores and memory"),
@@ -72,11 +61,11 @@ async def check(topology: Topology, access: Access) -> list[Finding]:
             "datastores": (site.check_datastores(), "they allow the content types, and have enough space"),
             "bridges": (site.check_bridges(), "they exist, and the token may use them"),
             "VM IDs": (site.check_ids(pool), "the VM IDs and the pool name are free or belong to this stack"),
-            "tags": (site.check_tags(topology.name), "the token may set them"),
+            "tags": (site.check_tags(), "the token may set them"),
         }
         if any(node.pci for node in site.nodes):
-            checks["PCI mappings"] = (site.check_mappings(), "they have a device on each host that needs one")
-        results = await run_checks(checks, ProxmoxError)
+            named["PCI mappings"] = (site.check_mappings(), "they have a device on each host that needs one")
+        results = await run_checks(named, ProxmoxError)
     return [*results, unchecked("CPU types, and whether the hosts reach the Image Factory")]
 
 
@@ -116,7 +105,8 @@ class _Site:
     def __init__(
         self, client: Client, topology: Topology, settings: ProxmoxSettings, access: Access, hosts: Sequence[Any]
     ) -> None:
-        self._client, self._settings = client, settings
+        self._client, self._topology, self._settings = client, topology, settings
+        self._state = StateIndex(access.state)
         self._vms, self._pools = (access.deployed("proxmoxve", kind) for kind in ("VmLegacy", "PoolLegacy"))
         self._hosts = {host["node"]: host for host in hosts}
         self.nodes = [node for node in topology.nodes if isinstance(node, ProxmoxNode)]
@@ -154,16 +144,12 @@ class _Site:
 
     async def check_datastores(self) -> AsyncIterator[Finding]:
         """Check the content types and free space of the datastores on each host."""
-        settings = self._settings
         sizes, stores = Counter[tuple[str, str]](), dict[tuple[str, str], Any]()
         for host, nodes in self._online():
             available = {store["storage"]: store for store in await self._client.get(f"/nodes/{host}/storage")}
-            disks = [disk for node in nodes for disk in self._disks(node)]
-            uses = dict.fromkeys([(settings.image_datastore, "import"), *((name, "images") for name, _ in disks)])
-            for name, content in uses:
-                if finding := self._datastore_problem(host, name, content, available):
-                    yield finding
-            for name, size in disks:
+            for finding in self._check_datastores_of(host, nodes, available):
+                yield finding
+            for name, size in (disk for node in nodes for disk in self._disks(node)):
                 if (store := available.get(name, {})).get("active"):
                     key = (name, "" if store.get("shared") else f" on {host}")
                     stores[key] = store
@@ -176,26 +162,26 @@ class _Site:
                 yield problem(message, hint) if stores[key]["type"] == "lvm" else notice(message, hint)
 
     async def check_bridges(self) -> AsyncIterator[Finding]:
-        """Check the bridges and SDN VNets. Proxmox VE lists only those that the token has a privilege for."""
+        """Check that the bridges and SDN VNets exist, and that the token may use the bridges."""
         settings = self._settings
         for host, nodes in self._online():
             kinds = await self._client.bridges(host)
-            devices = [network for node in nodes for network in settings.networks_of(node)]
-            for bridge, vlan in dict.fromkeys(devices):
-                if bridge not in kinds:
-                    hint = f"create it, correct `bridge`, or grant SDN.Use on it; {choose_from(bridge, kinds)}"
-                    yield problem(f"host {host} has no bridge {bridge} that the token can see", hint)
-                elif kinds[bridge] != "vnet" and (finding := await check_bridge_privilege(self._client, bridge, vlan)):
+            for node in nodes:
+                for finding in checks.check_bridges(checks.bridges_of(self._topology, settings, node), host, kinds):
                     yield finding
+            for bridge, vlan in dict.fromkeys(network for node in nodes for network in settings.networks_of(node)):
+                is_local = bridge in kinds and kinds[bridge] != "vnet"
+                if is_local and (lacking := await check_bridge_privilege(self._client, bridge, vlan)):
+                    yield lacking
 
     async def check_ids(self, pool: str) -> AsyncIterator[Finding]:
         """Check that new VMs and the pool do not exist yet, and that VMs to import do."""
-        ids = {name: outputs.get("vmId") for name, outputs in self._vms.items()}
-        nodes = [node for node in self.nodes if ids.get(node.name) != node.desired_vm_id(ids.get(node.name))]
+        nodes = [node for node in self.nodes if checks.needs_free_id(node, self._state)]
         taken = await asyncio.gather(*(self._is_taken(node.vm_id) for node in nodes))
+        owners = await self._read_owners() if any(taken) else {}
         for node, is_taken in zip(nodes, taken, strict=True):
             if is_taken and not node.adopt:
-                yield problem(f"VM {node.vm_id} already exists", f"set another `vmId` for {node.name}")
+                yield checks.taken_id(self._topology, node, owners.get(node.vm_id), self._state)
             elif node.adopt and not is_taken:
                 yield problem(f"there is no VM {node.vm_id} to import", f"correct `vmId` of {node.name}")
         if all(outputs.get("poolId") != pool for outputs in self._pools.values()):
@@ -207,14 +193,14 @@ class _Site:
             if not starts_with_letter(pool):
                 yield problem(f"the name of the pool {pool} does not start with a letter", "set another platform.pool")
 
-    async def check_tags(self, cluster: str) -> AsyncIterator[Finding]:
+    async def check_tags(self) -> AsyncIterator[Finding]:
         """Check that the datacenter's options allow the tags that VMs still lack, and those for later disk changes."""
         if "Sys.Audit" not in await self._client.privileges("/"):
             yield notice("not checked: the datacenter's tag options", "grant Sys.Audit on /")
             return
         needed = {_UNUSED_DISK_TAG}
         for node in self.nodes:
-            needed |= vm_tags(cluster, node.role) - set(self._vms.get(node.name, {}).get("tags") or ())
+            needed |= vm_tags(self._topology.name, node.role) - set(self._vms.get(node.name, {}).get("tags") or ())
         rejected = set(await self._client.rejected_tags(needed))
         hint = "set User Tag Access to free in Datacenter > Options, or grant Sys.Modify on /"
         if names := sorted(rejected - {_UNUSED_DISK_TAG}):
@@ -231,29 +217,27 @@ class _Site:
         """Check that each PCI resource mapping has a device on the VM's host."""
         mappings = await self._client.pci_mappings()
         for host, nodes in self._by_host.items():
-            for name in dict.fromkeys(device.mapping for node in nodes for device in node.pci):
-                if name not in mappings:
-                    hint = f"create it in Datacenter > Resource Mappings; {choose_from(name, mappings)}"
-                    yield problem(f"there is no PCI mapping {name} that the token can see", hint)
-                elif host not in mappings[name]:
-                    yield problem(f"the PCI mapping {name} has no device on {host}", "add one, or change the VM's host")
+            for node in nodes:
+                for finding in checks.check_mappings(checks.mappings_of(self._topology, node), host, mappings):
+                    yield finding
 
-    def _datastore_problem(self, host: str, name: str, content: str, available: dict[str, Any]) -> Finding | None:
-        store = available.get(name)
-        if store is None:
-            hint = f"correct its name, or grant Datastore.Audit on /storage/{name}; {choose_from(name, available)}"
-            return problem(f"host {host} has no datastore {name} that the token can see", hint)
-        if content not in store["content"].split(","):
-            hint = f"pvesm set {name} --content {store['content']},{content}; or choose another datastore"
-            if store["type"] in _TYPES_WITHOUT[content]:
-                usable = [other for other in available if available[other]["type"] not in _TYPES_WITHOUT[content]]
-                hint = f"a datastore of type {store['type']} never does; {choose_from(name, usable)}"
-            return problem(f"datastore {name} does not allow the content type {content}", hint)
-        if not store.get("active"):
-            return problem(f"datastore {name} is not active on {host}", f"see `pvesm status` on {host}")
-        if name in self._settings.shared_datastores and not store.get("shared"):
-            return notice(f"datastore {name} is not shared", "remove it from platform.sharedDatastores")
-        return None
+    def _check_datastores_of(
+        self, host: str, nodes: Sequence[ProxmoxNode], available: Mapping[str, Any]
+    ) -> Iterator[Finding]:
+        settings = self._settings
+        stores = {
+            name: checks.Datastore(store["type"], store["content"].split(","), bool(store.get("active")))
+            for name, store in available.items()
+        }
+        for_images: checks.Names = {("platform", "imageDatastore"): settings.image_datastore}
+        for_disks: dict[Path, str] = {}
+        for node in nodes:
+            for_disks |= checks.datastores_of(self._topology, settings, node)
+        yield from checks.check_datastores(for_images, host, stores, content_type="import", content="boot images")
+        yield from checks.check_datastores(for_disks, host, stores, content_type="images", content="VM disks")
+        for name in (settings.image_datastore, *for_disks.values()):
+            if name in settings.shared_datastores and name in available and not available[name].get("shared"):
+                yield notice(f"datastore {name} is not shared", "remove it from platform.sharedDatastores")
 
     def _online(self) -> Iterator[tuple[str, list[ProxmoxNode]]]:
         for name, nodes in self._by_host.items():
@@ -275,6 +259,12 @@ class _Site:
         for slot, datastore, size in ((0, None, node.disk_size), *data_disks):
             added = 0 if node.adopt else max(size - int(current.get(f"scsi{slot}", 0)), 0)
             yield datastore or self._settings.datastore_of(node), added
+
+    async def _read_owners(self) -> dict[int, checks.IdOwner]:
+        return {
+            vm_id: checks.IdOwner(guest.get("name", "a guest"), guest["node"], guest.get("tags", "").split(";"))
+            for vm_id, guest in (await self._client.guests()).items()
+        }
 
     async def _is_taken(self, vm_id: int) -> bool:
         """Return whether a guest has an ID. Unlike the list of VMs, this covers guests that the token cannot see."""

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import replace
 
-from talos_stacks.cli.commands.doctor.platforms.base import problem
 from talos_stacks.clients.proxmox import Client
 from talos_stacks.findings import Finding, Severity, join_names
+from talos_stacks.platforms.checks import problem
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 _VM = frozenset(

@@ -2,38 +2,26 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator
-from collections.abc import Awaitable
-from collections.abc import Callable
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
-from talos_stacks.cli.commands.doctor.platforms.base import Access
-from talos_stacks.cli.commands.doctor.platforms.base import Checks
-from talos_stacks.cli.commands.doctor.platforms.base import cannot_connect
-from talos_stacks.cli.commands.doctor.platforms.base import check_machine_size
-from talos_stacks.cli.commands.doctor.platforms.base import choose_from
-from talos_stacks.cli.commands.doctor.platforms.base import names_of
-from talos_stacks.cli.commands.doctor.platforms.base import run_checks
-from talos_stacks.clients.scaleway.client import Client
-from talos_stacks.clients.scaleway.client import ScalewayError
-from talos_stacks.clients.scaleway.instances import server_types
-from talos_stacks.clients.scaleway.instances import shortages
-from talos_stacks.findings import join_names
-from talos_stacks.findings import plural
-from talos_stacks.platforms.clients import ScalewayLogin
-from talos_stacks.platforms.clients import platform_client
-from talos_stacks.topology import ScalewayNode
-from talos_stacks.topology import ScalewaySettings
-from talos_stacks.topology import Topology
+
+from talos_stacks.clients.scaleway.client import Client, ScalewayError
+from talos_stacks.findings import Finding, Location, Severity, join_names, plural
+from talos_stacks.platforms.checks import (
+    Access,
+    Checks,
+    cannot_connect,
+    check_machine_size,
+    notice,
+    problem,
+    run_checks,
+    unchecked,
+)
+from talos_stacks.platforms.clients import ScalewayLogin, platform_client
+from talos_stacks.platforms.scaleway.checks import check_type, read_offers
+from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
-from talos_stacks.cli.commands.doctor.platforms.base import notice
-from talos_stacks.cli.commands.doctor.platforms.base import problem
-from talos_stacks.cli.commands.doctor.platforms.base import unchecked
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Location
-from talos_stacks.findings import Severity
 
 _SECRET_KEY = "scalewaySecretKey"  # noqa: S105 - the name of a config key
 _FORMATS = {
@@ -166,21 +154,13 @@ async def _check_networks(client: Client, settings: ScalewaySettings, access: Ac
 
 async def _check_types(client: Client, topology: Topology, by_zone: Mapping[str, _ByType]) -> AsyncIterator[Finding]:
     for zone, by_type in by_zone.items():
-        types = await server_types(client, zone)
+        offers = await read_offers(zone, client)
         for name, nodes in by_type.items():
-            hint = f"correct `type` of {names_of(nodes)}"
-            if (offer := types.get(name)) is None:
-                yield problem(f"{zone} has no Instance type {name}", f"{hint}; {choose_from(name, types)}")
-                continue
-            if any(topology.architecture_of(node) != offer.architecture for node in nodes):
-                yield problem(
-                    f"{name} is an {offer.architecture} type, but the image is not", f"{hint}, or `architecture`"
-                )
-            for finding in check_machine_size(name, nodes, offer.cpus, offer.memory):
+            findings = [finding for node in nodes for finding in check_type(topology, node, offers)]
+            if offer := offers.types.get(name):
+                findings += check_machine_size(name, nodes, offer.cpus, offer.memory)
+            for finding in findings:
                 yield finding
-        for name in sorted(by_type.keys() & await shortages(client, zone)):
-            hint = f"wait, or choose another `type` for {names_of(by_type[name])}"
-            yield problem(f"{name} is out of stock in {zone}", hint)
 
 
 async def _check_quota(
@@ -202,12 +182,11 @@ async def _check_quota(
             raise
         yield notice("not checked: the key may not read the Organization's quotas", console)
         return
-    problems = []
     for zone, by_type in by_zone.items():
         for name in by_type:
             quota = next((entry for entry in quotas if _words(entry["name"]) == _words(name)), None)
             if quota is None:
-                problems.append(notice(f"not checked: no quota is named after {name}", console))
+                yield notice(f"not checked: no quota is named after {name}", console)
                 continue
             entry = _entry_for(quota, zone, settings.region)
             zones = [zone] if entry.get("zone") else list(used)
@@ -216,9 +195,7 @@ async def _check_quota(
             if (limit := entry.get("limit")) is not None and in_use + added > limit:
                 message = f"the update adds {plural(added, f'{name} Instance')}, but {in_use} of {limit} are in use"
                 hint = "verify the Organization's identity, ask for a larger quota, or choose another type"
-                problems.append(problem(f"{zone}: {message}" if entry.get("zone") else message, hint))
-    for finding in dict.fromkeys(problems):
-        yield finding
+                yield problem(f"{zone}: {message}" if entry.get("zone") else message, hint)
 
 
 def _words(name: str) -> list[str]:

@@ -1,26 +1,15 @@
-"""The input of the platform checks, and how their results are collected."""
+"""What the checks of all platforms share: their input, common hints, and how `doctor` collects their findings."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from collections.abc import Iterable
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
+
 from talos_stacks.core.console.hints import address_command
-from talos_stacks.findings import did_you_mean
-from talos_stacks.findings import join_names
-from talos_stacks.findings import plural
+from talos_stacks.findings import Finding, Location, Severity, did_you_mean, join_names, plural
 from talos_stacks.machineconfig.cilium.settings import CiliumSettings
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Node
-from collections.abc import Iterator
-from dataclasses import replace
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Location
-from talos_stacks.findings import Severity
 
 _MALFORMED = (LookupError, TypeError, ValueError, AttributeError)
 """The errors that a response of an unexpected shape causes."""

@@ -1,0 +1,1 @@
+"""OpenStack: its checks, its port forwards, and the servers that are not in the state."""

@@ -1,0 +1,1 @@
+"""Scaleway: its checks, its Public Gateway, and the resources that an update has left behind."""
