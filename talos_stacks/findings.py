@@ -10,11 +10,9 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TypeAlias
 
+from talos_stacks.core.progress import WARNING_PREFIX as WARNING_PREFIX
 from talos_stacks.core.secret_patterns import URL_CREDENTIALS as URL_CREDENTIALS
 from talos_stacks.core.secret_patterns import has_credential
-
-WARNING_PREFIX = "warning: "
-"""Starts a progress line that is a warning."""
 
 Path: TypeAlias = tuple[str | int, ...]
 """The keys and indexes that lead to a value, such as ``("nodes", 2, "address")``."""

@@ -4,11 +4,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.topology import Node, Topology
 
 from ..nodes.base import PlatformModule

@@ -13,13 +13,13 @@ import pulumi
 from talos_stacks.core import tokens
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE, may_reconfigure
-from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pem import certificate_problem, key_problem
 from talos_stacks.machinery.pki import is_talos_kubernetes_ca
 from talos_stacks.machinery.secrets import from_properties
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.state import StateIndex
+from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
 

@@ -12,6 +12,7 @@ import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.health.polling import all_of
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
@@ -29,7 +30,7 @@ class FirewallAccess(RolloutPart):
         super().__init__(context)
         deployed = self._state.nodes.values()
         known = {node.address for node in deployed}
-        known.update(str(move.node.address) for move in self._state.moves(self._topology))  # admitted by now
+        known.update(str(move.node.address) for move in pending_moves(self._topology, self._state))  # admitted by now
         self._joining = [node for node in self._topology.nodes if str(node.address) not in known]
         firewalled = (
             node for node in deployed if node.configuration.of_kind(RULE_KIND) and node.name not in context.held

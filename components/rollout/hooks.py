@@ -17,13 +17,13 @@ import pulumi
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
-from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.deadline import Deadline
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
+from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import KubeadmNode, Node, Topology
 

@@ -12,10 +12,10 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.once import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.quorum import is_outage_accepted
-from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
+from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.topology import Node
 
 from .context import as_run_error, warn_of_deviation

@@ -6,9 +6,9 @@ import pulumi
 
 from talos_stacks.engine.provider_credentials.credential_copies import StackCredentials, replaced_logins, with_inputs
 from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
+from talos_stacks.platforms.trust import PlatformApi, with_deployed_api
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platform_trust import PlatformApi, with_deployed_api
 from talos_stacks.topology.platforms import PLATFORMS
 
 from ..runtime.registry import current_program

@@ -8,8 +8,8 @@ from pulumi.runtime import mocks, settings
 from talos_stacks.engine.invocation import invocations, is_partial_update, option_values
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology import Node
 

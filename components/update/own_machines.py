@@ -20,12 +20,13 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.trees import walk
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.lifecycle.node_removal.spec import MACHINE, MACHINE_URN
+from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state import StateIndex, StateResource, reveal, urn_name, urn_type
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.inputs import DEFAULTS
+from talos_stacks.state.properties import MACHINE
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import Node, Topology
 

@@ -16,7 +16,9 @@ from enum import Enum
 from typing import Protocol, Self, TypeAlias
 
 from talos_stacks.core.internal_variables import KEEPS_PROGRESS, RELAYS_MESSAGES
-from talos_stacks.findings import WARNING_PREFIX
+
+WARNING_PREFIX = "warning: "
+"""Starts a progress line that is a warning."""
 
 
 class EventKind(Enum):

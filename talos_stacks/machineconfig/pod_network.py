@@ -107,7 +107,7 @@ def _part_of_text(manifest: str, text: str) -> NetworkPart:
 
 def _classify(manifest: str, objects: _Objects) -> tuple[str, str]:
     """Return the CNI and the service proxy that a manifest installs. Each is empty if there is none."""
-    from talos_stacks.lifecycle.health.node_addons import is_calico_installation, is_cni  # slow to import
+    from talos_stacks.clients.kubernetes.node_addons import is_calico_installation, is_cni  # slow to import
 
     cni, service_proxy, is_chained = _known_cni(manifest), "", False
     for item in objects:

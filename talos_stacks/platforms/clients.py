@@ -8,9 +8,9 @@ from typing import Any, overload
 from talos_stacks.clients import openstack, proxmox, scaleway
 from talos_stacks.clients.scaleway.client import TIMEOUT
 from talos_stacks.findings import Finding
+from talos_stacks.platforms.trust import PlatformApi, check_api_trust
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import OpenStackSettings, ProxmoxSettings, Topology
-from talos_stacks.topology.platform_trust import PlatformApi, check_api_trust
 
 CHECKED_BY_PROGRAM = StateIndex()
 """The state for a Pulumi provider, which sees none. The program configures it only with a server that has passed."""

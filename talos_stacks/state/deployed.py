@@ -3,13 +3,10 @@
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.address_move.spec import Move, find_moves
-from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
-from talos_stacks.lifecycle.node_removal.spec import MACHINE
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
 from talos_stacks.machineconfig.config_images import differ_by_images_only
@@ -24,8 +21,8 @@ from talos_stacks.state import DeployedCluster, StateIndex, StateResource, revea
 from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes
 from talos_stacks.state.boot_images import boot_images
 from talos_stacks.state.change_record import ChangeRecord
-from talos_stacks.state.difference import InstalledTalos as InstalledTalos
 from talos_stacks.state.machine_secrets import DeployedSecrets
+from talos_stacks.state.properties import BACK, MACHINE
 from talos_stacks.state.rotation import unfinished_rotations
 from talos_stacks.state.zones import machine_zones
 from talos_stacks.topology import Node, Topology
@@ -40,6 +37,13 @@ def sent_config(inputs: Mapping[str, Any], outputs: Mapping[str, Any]) -> str:
     the inputs. Only the output that the provider computes keeps the text as it was written.
     """
     return _string(reveal(outputs.get("machineConfiguration") or inputs.get("machineConfigurationInput")))
+
+
+class InstalledTalos(NamedTuple):
+    """A node's Talos version and schematic ID."""
+
+    version: str
+    schematic: str
 
 
 @dataclass(frozen=True)
@@ -367,11 +371,6 @@ class DeployedState(DeployedCluster):
     def has_cluster(self, topology: Topology) -> bool:
         """Return whether a cluster ran before this update: this stack's own, or the one that it migrates."""
         return self.is_bootstrapped or topology.migration is not None
-
-    def moves(self, topology: Topology) -> list[Move]:
-        """Return the nodes that the topology gives another address. Before the bootstrap, that is another machine."""
-        addresses = {name: address for name, address in self.addresses.items() if name not in self.new_machines}
-        return find_moves(topology, addresses) if self.is_bootstrapped else []
 
     def on_old_machine(self, node: Node) -> Node:
         """Return a node where it runs until this update replaces it. A new machine may have another address."""

@@ -7,7 +7,6 @@ from functools import cached_property
 from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.core import tokens
 from talos_stacks.findings import Finding, Path
-from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import FINAL_CHECKS, SCOPES, STACK_CHECKS, exposure, manifests, secrets
 from talos_stacks.machineconfig.checks.new_findings import finding_key
@@ -18,6 +17,7 @@ from talos_stacks.machinery.releases.versions import ImageRef, parse_tag
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import KNOWN_FINDINGS
+from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.known_secrets import DeployedValues
 from talos_stacks.topology import Node, Topology

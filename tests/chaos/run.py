@@ -26,6 +26,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import tokens
 from talos_stacks.engine.plugin import refresh
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -124,7 +125,7 @@ class Update:
         record, update_id = UpdateRecord(self._deployed, self._topology, configs), uuid.uuid4().hex
         begun = {BEGUN: begun_output(update_id, record.leaving), TARGETS: record.begin().packed}
         self._store_outputs(tokens.MACHINE_SECRETS, begun)
-        if moves := self._deployed.moves(self._topology):
+        if moves := pending_moves(self._topology, self._deployed):
             await AddressMoves(self._topology, self._deployed, self._configs, self._credentials).run(moves)
             for move in moves:
                 self._state[move.node.name]["address"] = move.new.address

@@ -24,6 +24,7 @@ from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.lifecycle.updates.planning import compare_nodes
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
@@ -32,7 +33,6 @@ from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.state.host_outage import HostOutage
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.state.report import ProgramReport
 from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.state.report.model import FoundConfig, FoundTalos, FoundWork

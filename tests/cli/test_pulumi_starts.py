@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.masking import MASK
-from talos_stacks.lifecycle.rollout.compare import compare_cluster
+from talos_stacks.lifecycle.rollout.changes import compare_cluster
 from talos_stacks.state.begun_update import BEGUN, begun_output
 from talos_stacks.state.report.differences import ChangedValue, Differences
 from tests.cli.updates import fake_updates, step

@@ -17,6 +17,7 @@ from talos_stacks.components.update.own_machines import MachineSteps, with_depar
 
 import talos_stacks as ts
 from talos_stacks.core import tokens
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
@@ -244,5 +245,5 @@ async def test_blank_successor_does_not_make_its_node_count_as_down():
     probe.find_unhealthy.return_value = frozenset()
     order = ReplacementOrder(topology, SimpleNamespace(probe=probe), state, state.new_machines)
     assert not await order.is_down(topology.node("lab-worker-01"))
-    assert not state.moves(topology)
+    assert not pending_moves(topology, state)
     assert [(str(it.address), it.retire) for it in state.old_control_planes(topology)] == [("127.0.10.11", True)]

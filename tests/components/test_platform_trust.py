@@ -8,9 +8,9 @@ import pytest
 from talos_stacks.components.state.previous import PreviousState
 
 from talos_stacks.core.internal_variables import CHECK_DELETION
+from talos_stacks.platforms.trust import TRUST_PLATFORM, PlatformApi, check_platform_trust
 from talos_stacks.state import MEMBERSHIP_TYPE
 from talos_stacks.topology import load
-from talos_stacks.topology.platform_trust import TRUST_PLATFORM, PlatformApi, check_platform_trust
 from tests.cli.doctor_platforms.support import diagnose, problems
 from tests.components.mocked import requests
 from tests.components.platforms.sites import SECRETS

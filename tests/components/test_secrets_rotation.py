@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests
 from tests.examples import lab_cluster

@@ -17,9 +17,9 @@ from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.platforms.clients import ProxmoxLogin, ScalewayLogin, UntrustedError, openstack_login, platform_client
+from talos_stacks.platforms.trust import TRUST_PLATFORM
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
-from talos_stacks.topology.platform_trust import TRUST_PLATFORM
 from tests.e2e.support.small import small_cluster
 from tests.engine.ports.keeper_thread import keep_ports_in_thread
 

@@ -6,10 +6,10 @@ import pytest
 
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts
 from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.lifecycle.updates.planning import plan_changes
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
 from talos_stacks.state.deployed import InstalledTalos
-from talos_stacks.state.pending import PendingChanges
 from tests.components.changes.support import change_of, edit_node, versions
 from tests.versions import CONTRACT, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT, TALOS
 

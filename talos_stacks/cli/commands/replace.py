@@ -89,7 +89,7 @@ def _require_in_state(stack: StackFile, state: StateIndex, node: str) -> None:
 def _before_bootstrap(stack: StackFile, deployed: DeployedCluster) -> dict[str, str]:
     """Return the environment that keeps the removal from waiting for the etcd of a VM that never booted."""
     from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
-    from talos_stacks.lifecycle.node.blank_machines import blank_machines
+    from talos_stacks.state.blank_machines import blank_machines
 
     topology = load_topology(with_program_topology(stack))
     return {WITHOUT_ETCD: " ".join(blank_machines(topology, deployed.applied_nodes))}

@@ -14,13 +14,13 @@ from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.engine import locks
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_lock import hold_stack_lock, remove_killed_command_locks
 from talos_stacks.engine.statefiles import can_read_locks
 from talos_stacks.engine.tools import PULUMI, find_tool
-from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 from talos_stacks.lifecycle.node.losses import describe_losses
 from talos_stacks.lifecycle.node.routes import routes_during_moves

@@ -7,9 +7,8 @@ import grpc
 from pulumi.runtime.proto import engine_pb2, engine_pb2_grpc
 
 from talos_stacks.core.masking import mask
-from talos_stacks.core.progress import is_ephemeral
+from talos_stacks.core.progress import WARNING_PREFIX, is_ephemeral
 from talos_stacks.engine.plain_hints import address_plain_hints
-from talos_stacks.findings import WARNING_PREFIX
 
 
 def stack_of(urn: str) -> str:

@@ -27,13 +27,13 @@ from talos_stacks.engine.ports.port_leases import Lease, LeaseKind, Leases, find
 from talos_stacks.engine.ports.scaleway_gateway import ScalewayGateway
 from talos_stacks.engine.stack import PulumiError, PulumiStack, project_folder
 from talos_stacks.platforms.clients import UntrustedError
+from talos_stacks.platforms.trust import with_deployed_api
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import needs_nodes_for_preview
 from talos_stacks.state.open_port import open_kubernetes_port
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
-from talos_stacks.topology.platform_trust import with_deployed_api
 from talos_stacks.topology.port_forwards import endpoint_port, gateway_ports, node_ports
 from talos_stacks.topology.stackfile.layers import Layer
 from talos_stacks.topology.stackfile.merging import has_extends

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 MANUAL = "docs/how-to/change-address.md"
@@ -34,3 +35,9 @@ def find_moves(topology: Topology, addresses: Mapping[str, str]) -> list[Move]:
     if not nodes:
         return []
     return [Move(nodes[name], addresses[name]) for name in RolloutOrder.of(topology).positions if name in nodes]
+
+
+def pending_moves(topology: Topology, state: DeployedState) -> list[Move]:
+    """Return the nodes that the topology gives another address. Before the bootstrap, that is another machine."""
+    addresses = {name: address for name, address in state.addresses.items() if name not in state.new_machines}
+    return find_moves(topology, addresses) if state.is_bootstrapped else []

@@ -6,16 +6,7 @@ from functools import partial
 from typing import Any, Self
 
 from talos_stacks.lifecycle.inputs import check_inputs, wire
-from talos_stacks.lifecycle.node.spec import (
-    KubeadmMachine,
-    NodeRef,
-    NodeTask,
-    read_machine,
-    write_machine,
-)
-
-BACK = "back"
-"""The output that a refresh sets if the removed kubeadm machine is running again."""
+from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef, NodeTask, read_machine, write_machine
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.inputs import check_inputs, wire
 from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, NodeTask
 from talos_stacks.lifecycle.unknown import UNKNOWN
+from talos_stacks.state.properties import MACHINE
 
 REMOVED = "removed"
 """The ``etcd`` output of a running control plane that is no longer an etcd member."""
@@ -18,8 +19,6 @@ REMOVAL = "removal"
 """The provider's configuration key with the current ``removal_settings``, as JSON. They replace the stored ones."""
 ROSTER = "roster"
 """The input with the identity of the node's machine, as JSON."""
-MACHINE = "machine"
-"""The input with the ID of a machine that the user's program has created."""
 MACHINE_URN = "machineUrn"
 """The input with that machine's URN. It is unknown only in the diff that precedes the machine's deletion."""
 _NEW_MACHINE = "newMachine"

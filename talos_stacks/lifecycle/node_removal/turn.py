@@ -16,7 +16,7 @@ from filelock import BaseFileLock, FileLock, Timeout
 
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.quorum_lock import release_and_remove
-from talos_stacks.lifecycle.node_removal.spec import MACHINE
+from talos_stacks.state.properties import MACHINE
 
 
 @contextmanager

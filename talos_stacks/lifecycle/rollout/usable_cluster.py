@@ -8,13 +8,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, pods
+from talos_stacks.clients.kubernetes.node_addons import NOT_USABLE, NodeAddons, is_cloud_controller, is_cni
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.conditions import Condition, Unmet
-from talos_stacks.lifecycle.health.node_addons import NOT_USABLE, NodeAddons, is_cloud_controller, is_cni
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, warn
 from talos_stacks.lifecycle.health.probes import NO_RETRY
 from talos_stacks.lifecycle.health.workload.spec import SKIP, is_skipped

@@ -24,18 +24,18 @@ from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.node.open_records import has_unfinished_step, nodes_by_address
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rollout.changes import TalosUpgrade
 from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.updates.drift import NodeComparison
 from talos_stacks.lifecycle.updates.failed_upgrades import talos_in, with_rollbacks
 from talos_stacks.lifecycle.updates.found_work import with_address, with_config, with_talos, with_unbooted
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config
 from talos_stacks.machinery.releases.versions import release_of
 from talos_stacks.state.begun_update import Targets
 from talos_stacks.state.deployed import Ahead, DeployedState, InstalledTalos
-from talos_stacks.state.difference import TalosUpgrade
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.topology import Topology
 
 _LONGEST_WAIT = 180.0

@@ -6,6 +6,7 @@ from functools import partial
 
 from talos_stacks.core.masking import known_secrets, mask
 from talos_stacks.findings import Path
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.lifecycle.updates.planning import compare_nodes
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.comparable import ComparableConfig, comparable_pair
@@ -18,7 +19,6 @@ from talos_stacks.machineconfig.samples import placeholder_config
 from talos_stacks.machineconfig.value_changes import ValueChange, node_effects, value_changes
 from talos_stacks.machinery import Bundle
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.state.report.differences import ChangedValue, Differences
 from talos_stacks.topology import Node
 

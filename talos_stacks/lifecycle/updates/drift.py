@@ -9,13 +9,13 @@ from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.lifecycle.health.try_mode import trial_end
 from talos_stacks.lifecycle.inspection.node_marks import MarkChanges, marks_in
 from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.rollout.changes import ImageChange, TalosUpgrade, image_changes
 from talos_stacks.lifecycle.updates.found_work import with_config, with_talos
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machinery.releases.compatibility import is_kubernetes_step
 from talos_stacks.machinery.releases.versions import image_version, parse_tag
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.difference import ImageChange, InstalledTalos, TalosUpgrade, image_changes
-from talos_stacks.state.pending import PendingChanges
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.topology import Node
 
 _DOWNGRADE = "or downgrade the node with `talos-stacks up --refresh`"

@@ -21,12 +21,12 @@ from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.lifecycle.talos_upgrade.steps import is_ready
 from talos_stacks.lifecycle.updates.found_work import with_talos, with_unbooted
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, parse_tag, release_of
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.topology import Node, Topology
 
 

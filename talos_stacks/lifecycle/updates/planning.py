@@ -3,12 +3,11 @@
 from collections.abc import Iterable, Set
 from dataclasses import replace
 
-from talos_stacks.lifecycle.rollout.compare import compare_cluster
+from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.difference import NodeState
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.state.report.differences import ClusterDifference
 from talos_stacks.topology import Node
 

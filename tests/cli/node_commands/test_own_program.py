@@ -10,9 +10,8 @@ from talos_stacks.cli.commands.status import collect
 from talos_stacks.cli.deployed import backend
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.effects import Inspection
-from talos_stacks.lifecycle.rollout.compare import compare_cluster
+from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
 from talos_stacks.state.begun_update import BEGUN, begun_output
-from talos_stacks.state.difference import NodeState
 from talos_stacks.state.program_topology import TOPOLOGY
 from talos_stacks.state.report import ProgramReport
 from talos_stacks.state.report.differences import Differences

@@ -12,6 +12,7 @@ from talos_stacks.components.rollout.address_moves import AddressMoves
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.machine_change import PowerBehavior
 
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
@@ -261,7 +262,9 @@ async def grow_without_update(cluster, name):
 async def move(cluster, name):
     cluster.octets[name] = _last_octet(cluster.state.addresses[name]) ^ 64
     topology, configs = cluster.render(version=cluster.lab.named(name).version)
-    await AddressMoves(topology, cluster.state, configs, cluster.lab.credentials()).run(cluster.state.moves(topology))
+    await AddressMoves(topology, cluster.state, configs, cluster.lab.credentials()).run(
+        pending_moves(topology, cluster.state)
+    )
 
 
 async def reboot(cluster, name):

@@ -7,6 +7,7 @@ from talos_stacks.components.rollout.address_moves import AddressMoves
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machinery import generate_configuration
@@ -75,7 +76,9 @@ class Site:
 
     async def move(self, **octets):
         topology, configs = self.render(self.octets | octets)
-        await AddressMoves(topology, self.state, configs, self.lab.credentials()).run(self.state.moves(topology))
+        await AddressMoves(topology, self.state, configs, self.lab.credentials()).run(
+            pending_moves(topology, self.state)
+        )
 
     def steps(self, name):
         """Return the applies by their mode, and the outages."""

@@ -7,12 +7,11 @@ import pytest
 from talos_stacks.clients.talos.hardware import Content, VolumeStatus
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.growth import find_room
-from talos_stacks.lifecycle.rollout.compare import compare_cluster
+from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.machineconfig.disk_settings import VolumeSettings
 from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import BEGUN, FINISHED, BegunUpdate, begun_output, finished_output
-from talos_stacks.state.difference import NodeState
 from tests.components.rollout.support import lab_topology
 
 GIB = 2**30

@@ -13,6 +13,7 @@ from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.locate import Location
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node import kubernetes_node
@@ -261,12 +262,12 @@ def test_node_is_where_it_stays(catch_up, answers, address):
 def test_move_that_the_files_still_ask_for_stays_pending(catch_up):
     topology = lab_plan(lambda cluster: cluster["nodes"][3].update(address=NEW)).topology
     state = catch_up({NEW: (MOVED, MOVED)}, Targets([MOVED], [NEW]), topology)
-    assert [move.old_address for move in state.moves(topology)] == [OLD]
+    assert [move.old_address for move in pending_moves(topology, state)] == [OLD]
 
 
 def test_move_back_stays_pending_until_an_update_has_finished(catch_up):
     state = catch_up({OLD: (APPLIED, APPLIED)}, Targets([MOVED, APPLIED], [NEW, OLD]))
-    assert [move.old_address for move in state.moves(PLAN.topology)] == [NEW]
+    assert [move.old_address for move in pending_moves(PLAN.topology, state)] == [NEW]
 
 
 def test_node_between_two_addresses_is_an_obstacle_only_after_the_wait(catch_up):

@@ -18,6 +18,7 @@ from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.clients.talos.gen.resources_pb2 import AddressStatusSpec, LinkStatusSpec
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, with_image
 from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
@@ -238,7 +239,7 @@ def move(world, name):
 
     async def step():
         stack.start_update()
-        moves = stack.state.moves(stack.topology)
+        moves = pending_moves(stack.topology, stack.state)
         await AddressMoves(stack.topology, stack.state, configs, memory.credentials).run(moves)
 
     world.monkeypatch.setattr(Machine, "activate", activate_with_address)

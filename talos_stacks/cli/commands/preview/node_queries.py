@@ -19,14 +19,13 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.routes import routes_during_moves
-from talos_stacks.lifecycle.rollout.compare import compare_configs
+from talos_stacks.lifecycle.rollout.changes import NodeState, compare_configs
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.provenance.causes import cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes, node_effects, value_changes
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.difference import NodeState
 from talos_stacks.state.report.differences import ConfigChange
 from talos_stacks.topology import Node
 

@@ -17,6 +17,7 @@ from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
 from talos_stacks.lifecycle.health.try_mode import trial_end
 from talos_stacks.lifecycle.updates.drift import NodeComparison
+from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import normalize_configs
@@ -24,10 +25,8 @@ from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.state import StateIndex
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.difference import InstalledTalos
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.state.own_program import lacks_cluster
-from talos_stacks.state.pending import PendingChanges
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"

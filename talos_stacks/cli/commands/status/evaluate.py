@@ -9,10 +9,10 @@ from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, TRIED, DesiredState
 from talos_stacks.cli.commands.status.talos_support import TalosSupport
+from talos_stacks.clients.kubernetes.node_addons import NOT_USABLE
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.members import describe_unknown_member
-from talos_stacks.lifecycle.health.node_addons import NOT_USABLE
 from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node

@@ -11,8 +11,7 @@ from typing import Any, TypeAlias
 
 from talos_stacks.core.masking import mask
 from talos_stacks.core.private_keys import redact_keys
-from talos_stacks.core.progress import EventKind, ProgressEvent
-from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.core.progress import WARNING_PREFIX, EventKind, ProgressEvent
 
 Event: TypeAlias = Mapping[str, Any]
 _ERROR_PREFIX = "error: "

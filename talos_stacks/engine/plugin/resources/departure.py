@@ -8,8 +8,9 @@ from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.kubeadm_removal import spec
-from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, KubeadmRemoval
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
+from talos_stacks.state.properties import BACK
 
 
 class DepartureResource(Resource):

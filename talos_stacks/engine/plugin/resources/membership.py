@@ -17,6 +17,7 @@ from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membership
 from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
+from talos_stacks.state.properties import MACHINE
 
 
 class MembershipResource(Resource):
@@ -46,7 +47,7 @@ class MembershipResource(Resource):
 
             require_turn(state)
         self._remember(inputs)
-        adopted = [spec.MACHINE] if inputs.get(spec.MACHINE) and not state.get(spec.MACHINE) else []
+        adopted = [MACHINE] if inputs.get(MACHINE) and not state.get(MACHINE) else []
         if inputs.get(HOLD):
             return difference(adopted)
         reasons = spec.replacement_reasons(state, inputs)

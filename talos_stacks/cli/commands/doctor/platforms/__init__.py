@@ -16,8 +16,8 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Severity, join_names
 from talos_stacks.platforms.checks import Access
+from talos_stacks.platforms.trust import check_platform_trust
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.platforms import PLATFORMS
 
 _Check = Callable[[Access], Coroutine[None, None, list[Finding]]]

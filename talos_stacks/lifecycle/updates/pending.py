@@ -4,13 +4,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from talos_stacks.lifecycle.address_move.spec import Move
+from talos_stacks.lifecycle.address_move.spec import Move, pending_moves
+from talos_stacks.lifecycle.rollout.changes import ImageChange, TalosUpgrade, image_changes
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, image_version, read_contract
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.difference import ImageChange, InstalledTalos, TalosUpgrade, image_changes
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.topology import Node, Topology
 
 
@@ -54,7 +54,7 @@ class PendingChanges:
         """The nodes that get another address, in rollout order."""
         if self.assigns_addresses:
             return []
-        return self.state.moves(self.topology)
+        return pending_moves(self.topology, self.state)
 
     @property
     def rotations(self) -> list[str]:

@@ -1,18 +1,75 @@
-"""Find the changes that each node needs, without knowing which of them Pulumi will make. Makes no calls."""
+"""Compare what each node has with what it is to have, whichever of these changes Pulumi will make. Makes no calls."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig.config_images import differ_by_images_only, kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
-from talos_stacks.machinery.releases.versions import parse_tag
-from talos_stacks.state.difference import NodeState, TalosUpgrade, image_changes
+from talos_stacks.machinery.releases.versions import ImageRef, parse_tag
+from talos_stacks.state.deployed import InstalledTalos
 from talos_stacks.state.report.differences import ClusterDifference, ConfigChange, NodeDifference
 from talos_stacks.topology import Topology
+
+
+@dataclass(frozen=True)
+class NodeState:
+    """What a node has, or is to have. A part that is empty on either side is not compared."""
+
+    address: str = ""
+    talos: InstalledTalos | None = None
+    kubernetes: Mapping[str, str] = field(default_factory=dict)
+    """The image of each component."""
+    config: str = field(default="", repr=False)
+    has_data: bool = True
+    """False for a node that was reset, or whose old machine has already been removed."""
+    is_kubeadm: bool = False
+    unbooted: InstalledTalos | None = None
+    """The Talos that an unfinished upgrade has installed, and that the next boot runs."""
+
+
+@dataclass(frozen=True)
+class TalosUpgrade:
+    """The installation of another Talos version or schematic on a node."""
+
+    old: InstalledTalos
+    new: InstalledTalos
+
+    @classmethod
+    def between(cls, old: InstalledTalos | None, new: InstalledTalos | None) -> "TalosUpgrade | None":
+        """Return None if the node needs no upgrade, or if either side is unknown."""
+        if old is None or new is None or is_installed(new, old):
+            return None
+        return cls(InstalledTalos(*old), InstalledTalos(*new))
+
+
+@dataclass(frozen=True)
+class ImageChange:
+    """Another image for one Kubernetes component on a node."""
+
+    component: str
+    old: str
+    new: str
+
+    @property
+    def changes_tag(self) -> bool:
+        """False if only the registry or the digest changes, so that the component keeps its version."""
+        return ImageRef.parse(self.old).tag != ImageRef.parse(self.new).tag
+
+
+def image_changes(old: Mapping[str, str], new: Mapping[str, str]) -> list[ImageChange]:
+    """Return what the Kubernetes upgrade replaces. A component that is added or removed is a config change instead."""
+    changes = []
+    for component, image in new.items():
+        if component in old and old[component] != image:
+            changes.append(ImageChange(component, old[component], image))
+    return changes
+
 
 _ETCD = ("cluster", "etcd")
 
