@@ -7,7 +7,7 @@ from typing import Any, Self
 import pulumi
 
 from talos_stacks.core import tokens
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.topology import Node, Topology

@@ -23,8 +23,7 @@ from talos_stacks.engine.ports import port_keeper
 from talos_stacks.engine.ports.port_forwards import PortForwardError, Purpose, print_notice
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import Finding, Location
-from talos_stacks.machineconfig.change_text import format_change
-from talos_stacks.machineconfig.diff import Change
+from talos_stacks.machineconfig.diff import Change, format_change
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine
 from tests.e2e.support.small import small_cluster

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig.checks.peers import peers_of
+from talos_stacks.machineconfig.checks.takeover import peers_of
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.topology import Node
 

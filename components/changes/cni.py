@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.talos.manifests import declared, digest, settings_digest
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.lifecycle.manifests.spec import HELD
-from talos_stacks.machineconfig.cilium.settings import Port
+from talos_stacks.machineconfig.cilium import Port
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet, address_span
 from talos_stacks.machineconfig.ingress import CNI_CHANGE, SWITCH_PORTS, Ingress

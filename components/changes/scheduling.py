@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig.pod_impact.node import runs_ordinary_pods
+from talos_stacks.machineconfig.pod_impact import runs_ordinary_pods
 from talos_stacks.topology import Node
 
 from ..runtime.messages import node_list

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, merge_by_node
-from talos_stacks.machineconfig.checks.secure_boot import check_firmware
+from talos_stacks.machineconfig.checks.boot_image import check_firmware
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.state.deployed import AppliedConfig

@@ -5,8 +5,7 @@ from collections.abc import Iterator
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.disk_settings import is_selector_repair, volume_settings
 from talos_stacks.machineconfig.paths import ConfigPath
-from talos_stacks.machineconfig.pod_impact.model import ConfigPair
-from talos_stacks.machineconfig.pod_impact.node import find_lost_storage
+from talos_stacks.machineconfig.pod_impact import ConfigPair, find_lost_storage
 from talos_stacks.topology import Node, Topology
 
 from .change import StackChange

@@ -11,12 +11,12 @@ import pulumi
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
-from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
+from talos_stacks.machineconfig.checks import check_secret_values
 from talos_stacks.machineconfig.checks.new_findings import split_findings
-from talos_stacks.machineconfig.checks.secret_values import check_secret_values
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
+from talos_stacks.machineconfig.layers import find_orphaned_patches
+from talos_stacks.machineconfig.manifests import bootstrap_objects
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.migration.kubeadm.preflight_inputs import (
     describe_differences,

@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 import pulumi
 
 from talos_stacks.findings import Finding, Path, did_you_mean
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
+from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState

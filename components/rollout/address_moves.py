@@ -23,8 +23,8 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.lifecycle.rollout.steps import StepKind
-from talos_stacks.machineconfig.address_move import with_endpoint
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
+from talos_stacks.machineconfig.network_changes import with_endpoint
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state.deployed import DeployedState

@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.inspection.node_marks import marks_in
 from talos_stacks.lifecycle.node.early_config import MARK
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
-from talos_stacks.machineconfig.address_move import is_same_except_for_rules
+from talos_stacks.machineconfig.network_changes import is_same_except_for_rules
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.topology import Node
 

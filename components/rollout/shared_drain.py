@@ -21,8 +21,8 @@ from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
+from talos_stacks.machineconfig.derived_patches import grub_arguments
 from talos_stacks.machineconfig.impact import effects_of_texts
-from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.topology import Node

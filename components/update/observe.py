@@ -13,8 +13,7 @@ from talos_stacks.core import tokens
 from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
-from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import FinalConfig, generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.version_changes.conditions import DEFAULT_TIME_SERVER, uses_dhcp
 from talos_stacks.machineconfig.version_changes.table import TIME_SERVER_NTS, VERSION_CHANGES

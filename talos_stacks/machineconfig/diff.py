@@ -1,15 +1,28 @@
-"""Diff two machine configs. Changes are ordered by document, with removals first, and then by path."""
+"""Diff two machine configs, and format the changes: by document, with removals first, and then by path.
+
+This is only for display. For Talos, and so for every prediction, one document is removed and another is new.
+"""
 
 import difflib
 import json
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import product
 from typing import Any
 
+from talos_stacks.core.masking import mask
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, Path, kind_of, leaves, title_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.machineconfig.redaction import Redacted, unredacted
+from talos_stacks.machineconfig.redaction import (
+    DocumentPath,
+    Redacted,
+    redact_live,
+    redact_rendered,
+    secret_paths,
+    unredacted,
+)
 from talos_stacks.machinery import ConfigError, parse_configuration
+from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import load
 
 _IDENTITY_KEYS = ("interface", "name", "vlanId", "path", "network", "deviceSelector", "address", "key", "url")
@@ -188,3 +201,116 @@ def _comparable(value: Any) -> str:
 
 def _redacted(value: Any) -> Redacted:
     return value if isinstance(value, Redacted) else Redacted(value)
+
+
+_NAME = ("name",)
+_HEADER = {("apiVersion",), ("kind",), _NAME}
+
+
+def compare_for_display(old: Documents, new: Documents) -> tuple[Change, ...]:
+    """Return the changes from ``old`` to ``new``. Only a removed value has the old title of a renamed document."""
+    renames = find_renames(old, new)
+    titles = {*renames, *renames.values()}
+    changes = [change for change in compare(old, new) if change.document not in titles]
+    for title, old_title in renames.items():
+        for change in _differences(title, old[old_title], new[title]):
+            changes.append(replace(change, document=old_title) if change.kind == "removed" else change)
+    return in_display_order(changes)
+
+
+def find_renames(old: Documents, new: Documents) -> dict[str, str]:
+    """Return the old title of each new document that has most of its values from a removed one of the same kind."""
+    candidates = []
+    for old_title, title in product(old.keys() - new.keys(), new.keys() - old.keys()):
+        before, after = old[old_title], new[title]
+        if not (isinstance(before, dict) and isinstance(after, dict)) or before.get("kind") != after.get("kind"):
+            continue  # a document that is redacted as a whole is not a map
+        differing = {change.path for change in compare({title: before}, {title: after})} - _HEADER
+        equal = {path for path, _ in leaves(after)} - differing - _HEADER
+        if len(differing) <= len(equal):
+            candidates.append((len(differing), title, old_title))
+    renames: dict[str, str] = {}
+    for _, title, old_title in sorted(candidates):
+        if title not in renames and old_title not in renames.values():
+            renames[title] = old_title
+    return renames
+
+
+def _differences(title: str, old: Any, new: Any) -> list[Change]:
+    """Omit the name if it only follows another value, as ``eth0.110`` follows a VLAN ID."""
+    changes = compare({title: old}, {title: new})
+    others = [change for change in changes if change.path != _NAME]
+    if any(_explains_name(change, old.get("name"), new.get("name")) for change in others):
+        return others
+    return list(changes)
+
+
+def _explains_name(change: Change, old_name: object, new_name: object) -> bool:
+    if not all(isinstance(value, str | int) for value in (change.old, change.new, old_name, new_name)):
+        return False  # missing or redacted
+    parts = (str(change.new) if part == str(change.old) else part for part in str(old_name).split("."))
+    return ".".join(parts) == new_name
+
+
+@dataclass(frozen=True)
+class ComparableConfig:
+    """One side of a comparison."""
+
+    documents: Documents = field(repr=False)
+    redacted: Documents = field(repr=False)
+    """The documents with their secrets redacted."""
+    secret_paths: frozenset[DocumentPath] = frozenset()
+    """The locations of values that derive from a secret of the stack."""
+
+
+def with_secret_paths(rendered: Documents, secret_paths: frozenset[DocumentPath]) -> ComparableConfig:
+    """Prepare a rendered machine config, given the locations of its secrets."""
+    return ComparableConfig(rendered, redact_rendered(rendered, secret_paths), secret_paths)
+
+
+def comparable_pair(
+    running: str, rendered: str, *, with_placeholders: str | None, version: str, secrets: Iterable[str]
+) -> tuple[ComparableConfig, ComparableConfig]:
+    """Prepare a node's running config and its rendered one. Raises ConfigError.
+
+    ``with_placeholders`` is the node's ``placeholder_config``, and ``secrets`` has all secret values of the stack.
+    """
+    live, desired = normalize_configs([running, rendered], version)
+    hidden = None if with_placeholders is None else normalize_configs([with_placeholders], version)[0]
+    new = with_secret_paths(desired, secret_paths(desired, hidden))
+    return ComparableConfig(live, redact_live(live, new.redacted, secrets)), new
+
+
+SIGNS = {"removed": "-", "changed": "~", "added": "+"}
+_MAX_VALUE_LENGTH = 240
+
+
+def format_change(change: Change) -> str:
+    """Format a change as its sign, its path and the values that are safe to show."""
+    return f"{SIGNS[change.kind]} {change.location}{_format_values(change)}"
+
+
+def _format_values(change: Change) -> str:
+    old, new = change.old, change.new
+    if change.reordered and (is_redacted(old) or is_redacted(new)):
+        return ": reordered"
+    if isinstance(new, Redacted) and isinstance(old, Redacted):
+        return f" {old if old.certain else new}: changed"
+    if change.kind == "changed":
+        return f": {'reordered, ' if change.reordered else ''}{_format_value(old)} -> {_format_value(new)}"
+    value = new if old is MISSING else old
+    return f" {value}" if isinstance(value, Redacted) else f": {_format_value(value)}"
+
+
+def is_redacted(value: Any) -> bool:
+    """Return whether a value, or an item of it, must not be shown."""
+    return isinstance(value, Redacted) or (isinstance(value, list) and any(map(is_redacted, value)))
+
+
+def _format_value(value: Any) -> str:
+    if isinstance(value, Redacted):
+        return str(value)
+    if isinstance(value, str) and "\n" in value:
+        return f"({len(value.splitlines())} lines of text)"
+    text = mask(", ".join(map(str, value)) if isinstance(value, list) and value else emit.format_scalar(value, ""))
+    return text if len(text) <= _MAX_VALUE_LENGTH else f"{text[:_MAX_VALUE_LENGTH]}..."

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 
 from talos_stacks.machinery.documents import V1ALPHA1_KIND
-from talos_stacks.machinery.yaml.entries import Entry, parse_entries
+from talos_stacks.machinery.yaml.entries import PATCH, Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 
 
@@ -71,3 +71,19 @@ def _duplicate_keys(entries: Iterable[Entry]) -> Iterator[tuple[Entry, int]]:
 def _document(root: Entry) -> PatchDocument:
     kind, name = root.get("kind"), root.get("name")
     return PatchDocument(root, kind.text if kind else "", name.text if kind and name else "")
+
+
+DELETE = "delete"
+
+
+def deletes_document(document: PatchDocument) -> bool:
+    """Return whether a patch document deletes the whole document of its kind and name."""
+    directive = document.root.get(PATCH) if document.kind else None
+    return directive is not None and directive.text == DELETE
+
+
+def only_deletes(document: PatchDocument) -> bool:
+    """Return whether a patch document has deletions and sets nothing."""
+    header = [("apiVersion",), ("kind",), ("name",)] if document.kind else []
+    values = [entry for entry in document.entries if not (entry.pairs or entry.items or entry.path in header)]
+    return deletes_document(document) or (bool(values) and all(entry.path[-1:] == (PATCH,) for entry in values))

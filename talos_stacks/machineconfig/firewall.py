@@ -1,7 +1,9 @@
-"""Evaluate the ingress firewall of a machine config, and add nodes to its rules.
+"""Evaluate the ingress firewall of a machine config, add nodes to its rules, and build the one for maintenance mode.
 
 Talos accepts ingress by default. A rule then closes its ports to all sources outside its subnets, including replies to
 the node's own connections. If the default action is block, a rule opens its ports, and replies are always accepted.
+
+Talos applies a partial config and stays in maintenance mode. The first complete config replaces it. See ADR 77.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,14 +13,17 @@ from ipaddress import IPv4Address, IPv6Address, ip_network
 from typing import Any
 
 from talos_stacks.core.sharing import once_per_object
+from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import Document
+from talos_stacks.machinery.yaml.emit import dump
+from talos_stacks.topology import Node, Topology
 
 DEFAULT_ACTION_KIND = "NetworkDefaultActionConfig"
 RULE_KIND = "NetworkRuleConfig"
 Span = tuple[int, int, int]
 """A network as IP version, first address and last address, for fast comparison."""
-Ingress = Sequence[Mapping[str, Any]]
+IngressEntries = Sequence[Mapping[str, Any]]
 """The entries of a rule's ``ingress``."""
 
 
@@ -88,7 +93,7 @@ def with_sources(
     return replace(current, documents=tuple(extend(doc) if doc.kind == RULE_KIND else doc for doc in current.documents))
 
 
-def is_between(applied: Ingress, running: Ingress, desired: Ingress) -> bool:
+def is_between(applied: IngressEntries, running: IngressEntries, desired: IngressEntries) -> bool:
     """Return whether a rule's ingress is a step from the applied to the desired one, as ``with_sources`` makes them."""
     if any(entry in desired and entry not in running for entry in applied):
         return False
@@ -128,7 +133,7 @@ def _rule(document: Document) -> NetworkRule:
     return NetworkRule(document.title, selector.get("protocol", ""), ports, _spans(entries))
 
 
-def _spans(entries: Ingress) -> tuple[tuple[Span, Span | None], ...]:
+def _spans(entries: IngressEntries) -> tuple[tuple[Span, Span | None], ...]:
     subnets = ((entry["subnet"], entry.get("except")) for entry in entries if entry.get("subnet"))
     return tuple((network_span(subnet), network_span(excluded) if excluded else None) for subnet, excluded in subnets)
 
@@ -144,3 +149,20 @@ def _within(client: Span, subnet: Span) -> bool:
 
 def _overlap(client: Span, subnet: Span | None) -> bool:
     return subnet is not None and client[0] == subnet[0] and subnet[1] <= client[2] and client[1] <= subnet[2]
+
+
+def maintenance_config(topology: Topology, node: Node) -> str:
+    """Return the config that limits the Talos API as the node's firewall will. Without one, it changes nothing."""
+    document: dict[str, Any] = {"apiVersion": "v1alpha1", "kind": DEFAULT_ACTION_KIND, "ingress": "accept"}
+    if topology.firewall:
+        # The default action stays accept, so DHCP and DNS keep working. The rule then drops every other source of
+        # either address family.
+        rule = Ingress(topology, node).talos_api
+        document = {
+            "apiVersion": "v1alpha1",
+            "kind": RULE_KIND,
+            "name": rule.name,
+            "portSelector": {"ports": list(rule.ports), "protocol": rule.protocol},
+            "ingress": [{"subnet": str(subnet)} for subnet in rule.subnets],
+        }
+    return dump([document])

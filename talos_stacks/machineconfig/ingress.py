@@ -1,12 +1,12 @@
-"""The ingress firewall rules of a node: which subnets may connect to which ports."""
+"""The ingress rules of a node, for the Talos firewall and for OpenStack: which subnets may connect to which ports."""
 
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-from talos_stacks.machineconfig.cilium.settings import (
+from talos_stacks.machineconfig.cilium import (
     GENEVE_PORT,
     HEALTH_PORT,
     HUBBLE_PORT,
@@ -198,3 +198,49 @@ def _openings_with_ports(
 
 def _unique(*subnets: Iterable[IPv4Network | IPv6Network]) -> Subnets:
     return tuple(dict.fromkeys(subnet for group in subnets for subnet in group))
+
+
+@dataclass(frozen=True)
+class IngressRule:
+    """An ingress rule. Without a protocol it allows all protocols. Rules for the same traffic are equal."""
+
+    name: str = field(compare=False)
+    protocol: str | None
+    ports: tuple[int, int] | tuple[None, None]
+    subnet: str
+
+
+def security_group_rules(
+    topology: Topology, node: Node, *, routes_pods: bool, cilium: CiliumSettings | None = None
+) -> list[IngressRule]:
+    """Return the distinct rules for a node's machine type. ``routes_pods`` admits unencapsulated pod traffic."""
+    return list(dict.fromkeys(_rules(Ingress(topology, node, cilium), routes_pods)))
+
+
+def _rules(ingress: Ingress, routes_pods: bool) -> Iterator[IngressRule]:
+    topology = ingress.topology
+    for subnet in topology.network.nodes:
+        yield IngressRule(f"icmp-{subnet}", "icmp" if subnet.version == 4 else "ipv6-icmp", (None, None), str(subnet))
+    for pods in topology.network.pod_subnets if routes_pods else ():
+        yield IngressRule(f"pods-{pods}", None, (None, None), str(pods))
+    for opening in ingress.openings:
+        yield from _rules_for(opening)
+
+
+def _rules_for(opening: Opening) -> Iterator[IngressRule]:
+    if not opening.ports:
+        for subnet in _outermost(opening.subnets):
+            yield IngressRule(f"{opening.name}-{subnet}", opening.protocol, (None, None), subnet)
+    for ports in opening.ports:
+        numbers = port_range(ports)
+        for subnet in _outermost(opening.subnets):
+            name = f"{opening.name}-{ports}-{subnet}"
+            yield IngressRule(name, opening.protocol, (numbers[0], numbers[-1]), subnet)
+
+
+def _outermost(subnets: Subnets) -> Iterator[str]:
+    """Omit subnets that another subnet contains, because each rule counts against the quota."""
+    for subnet in subnets:
+        others = (other for other in subnets if other != subnet and other.version == subnet.version)
+        if not any(subnet.subnet_of(other) for other in others):  # type: ignore[arg-type]
+            yield str(subnet)

@@ -11,7 +11,7 @@ from pathlib import Path
 from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machineconfig.built_in import DISABLED, VERSION_GUARD
 from talos_stacks.machineconfig.model import project_path
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Node, Topology, TopologyError, load, stackfile
 from talos_stacks.topology.hints import SCHEMATIC_HINT
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
@@ -187,3 +187,32 @@ def _access_error(root: Path, path: Path) -> tuple[str, str] | None:
     if not os.access(path, os.R_OK | (os.X_OK if stat.S_ISDIR(mode) else 0)):
         return "cannot be read: Permission denied", "make it readable or remove it"
     return None
+
+
+def find_orphaned_patches(topology: Topology, project: Path) -> tuple[Finding, ...]:
+    """Return the orphaned folders while checking a single stack."""
+    stacks = stackfile.names(project)
+    # A program whose stack has no file may have other stacks without one, so none of their folders is an orphan.
+    of_stacks = check_stack_folders(project / "patches", stacks) if topology.stack in stacks else ()
+    return (*of_stacks, *_find_unused_by_nodes(topology, project))
+
+
+def _find_unused_by_nodes(topology: Topology, project: Path) -> tuple[Finding, ...]:
+    """Return the orphaned folders of roles, zones and nodes, or nothing if another stack file is unreadable.
+
+    All stacks of a project share the patches. The other stacks are read only if this one leaves a folder unused.
+    """
+    patches = project / "patches"
+    if not any(check_folder_names(patches, [topology])):
+        return ()
+    try:
+        others = load_topologies(project)
+    except (stackfile.StackFileError, TopologyError):
+        return ()
+    return (*check_folder_names(patches, [topology, *others]), *check_copied_nodes(patches, topology, others))
+
+
+def load_topologies(project: Path) -> list[Topology]:
+    """Load the clusters of all stack files in a project. Raises StackFileError or TopologyError."""
+    clusters = (cluster for name in stackfile.names(project) for cluster in stackfile.read_clusters(name, project))
+    return [load(cluster.values) for cluster in clusters]

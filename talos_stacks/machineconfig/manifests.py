@@ -1,12 +1,12 @@
-"""Turn the charts and manifest folders of a stack file into patches, which are the same for all control planes."""
+"""Turn a stack's charts and manifest folders into patches, or into the objects of ``manifests.bootstrapOnly``."""
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from typing import Any
 
-from talos_stacks.findings import NOTHING, Finding, Location, nearest
-from talos_stacks.machineconfig.bootstrap_manifests import SECRETS_SUFFIX, check_identities
+from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, nearest
 from talos_stacks.machineconfig.charts import (
     chart_path,
     check_skipped_hooks,
@@ -14,14 +14,68 @@ from talos_stacks.machineconfig.charts import (
     markers_to_placeholders,
     without_header,
 )
-from talos_stacks.machineconfig.kubernetes_secrets import split_manifest
+from talos_stacks.machineconfig.kubernetes_secrets import secret_objects, split_manifest
 from talos_stacks.machineconfig.layers import MANIFESTS
-from talos_stacks.machineconfig.model import Patch, project_path
+from talos_stacks.machineconfig.model import Patch, project_path, redact_finding
+from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets
 from talos_stacks.machineconfig.render import TemplateFile
-from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.sources import Sources, TotalSize
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError
-from talos_stacks.machineconfig.total_size import TotalSize
 from talos_stacks.topology import Topology
+
+SECRETS_SUFFIX = ".secrets"
+"""Ends the name of the manifest that has the Secrets of another one."""
+ObjectsByManifest = dict[str, list[dict[str, Any]]]
+
+
+def bootstrap_objects(patches: Iterable[Patch], values: Mapping[str, str]) -> ObjectsByManifest:
+    """Return the objects by manifest name. Secrets that are not in ``values`` stay placeholders.
+
+    Raises FindingsError if a value breaks the YAML around it.
+    """
+    manifests: ObjectsByManifest = {}
+    for patch in patches:
+        for name, objects in _read(patch, values):
+            manifests.setdefault(name, []).extend(objects)
+    return manifests
+
+
+def identity_of(item: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an object without anything but the fields that name it."""
+    metadata = {key: item["metadata"][key] for key in ("name", "namespace") if item["metadata"].get(key)}
+    return {"apiVersion": item.get("apiVersion"), "kind": item.get("kind"), "metadata": metadata}
+
+
+def check_identities(manifest: Patch) -> Iterator[Finding]:
+    """Reject an object that only a secret names, because the state lists these objects to keep them from pruning."""
+    if not manifest.secrets:
+        return
+    from talos_stacks.clients.talos.manifests import parse_objects  # imports the slow Talos client
+
+    documents = manifest.text.split("\n---")
+    is_opaque = any(has_placeholder(text) and parse_objects(text) == [] for text in documents)
+    named = [item for item in parse_objects(manifest.text) or () if isinstance(item.get("metadata"), dict)]
+    if is_opaque or any(has_placeholder(str(identity_of(item))) for item in named):
+        message = "is in manifests.bootstrapOnly, but has a secret as a document, or in an object's kind or name"
+        yield Finding(Location(manifest.file), message, "use secrets only for the values inside an object")
+
+
+def _read(patch: Patch, values: Mapping[str, str]) -> Iterator[tuple[str, list[Any]]]:
+    from talos_stacks.clients.talos.manifests import declared, parse_objects  # imports the slow Talos client
+
+    for name, text in declared(patch.text).manifests.items():
+        if name.endswith(SECRETS_SUFFIX):
+            yield name.removesuffix(SECRETS_SUFFIX), list(secret_objects([patch], values).values())
+            continue
+        objects = parse_objects(text) or []
+        if values and patch.secrets:
+            filled = parse_objects(declared(resolve_patch_secrets(patch, values).text).manifests[name])
+            if filled is None or len(filled) != len(objects):
+                message = "is no valid manifest with the real value of a secret"
+                raise FindingsError([redact_finding(Finding(Location(patch.file), "", ""), message, [patch])])
+            objects = filled
+        yield name, objects
+
 
 _HEADER = "cluster:\n  inlineManifests:\n    - name: {name}\n      contents: |2\n"
 _NODE_VARIABLE_ERRORS = ("node is not defined", "facts is not defined")

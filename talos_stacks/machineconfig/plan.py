@@ -7,18 +7,20 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from talos_stacks.findings import Finding, FindingsError
-from talos_stacks.machineconfig.bootstrap_manifests import ObjectsByManifest, bootstrap_objects
-from talos_stacks.machineconfig.cilium.discovery import find_cilium
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
+from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.machineconfig.contracts.defaults import without_defaults
 from talos_stacks.machineconfig.kubernetes_secrets import is_gitops_key
-from talos_stacks.machineconfig.manifests import ManifestPatches, build_manifest_patches
+from talos_stacks.machineconfig.manifests import (
+    ManifestPatches,
+    ObjectsByManifest,
+    bootstrap_objects,
+    build_manifest_patches,
+)
 from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.pod_network import find_cilium
 from talos_stacks.machineconfig.render import render_node, render_nodes
 from talos_stacks.machineconfig.schematic import Schematic
-from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.machineconfig.total_size import TotalSizeError, require_file_sizes
-from talos_stacks.machineconfig.unused_data import find_unused_data
+from talos_stacks.machineconfig.sources import Sources, TotalSizeError, find_unused_data, require_file_sizes
 from talos_stacks.topology import Node, Topology, TopologyError, load
 from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 
@@ -168,11 +170,11 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
         if node.name in patches:
             patches[node.name] = without_defaults(topology, node, patches[node.name])
         if any("searchDomains" in patch.text for patch in patches.get(node.name, ())):
-            from talos_stacks.machineconfig.resolver import with_resolver_document  # imports the slow checks
+            from talos_stacks.machineconfig.derived_patches import with_resolver_document  # imports the slow checks
 
             patches[node.name] = with_resolver_document(topology, node, patches[node.name])
         if node.name in patches and topology.image_of(node).extra_kernel_args:
-            from talos_stacks.machineconfig.kernel_arguments import with_kernel_arguments  # imports the slow checks
+            from talos_stacks.machineconfig.derived_patches import with_kernel_arguments  # imports the slow checks
 
             patches[node.name] = with_kernel_arguments(topology, node, patches[node.name])
     keys: list[Patch] = []

@@ -4,16 +4,18 @@ The names are fixed and never text from a config, so a message can show them wha
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings
+from talos_stacks.machineconfig.cilium import CONFIG_MAP, CiliumSettings
+from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
+from talos_stacks.topology import Node, Topology
 
 FLANNEL, KUBE_PROXY = "Talos's Flannel", "kube-proxy"
 CNI_NAME = ("cluster", "network", "cni", "name")
@@ -145,3 +147,20 @@ def _is_readable(pod: Any) -> bool:
     host_paths = [get(volume, "hostPath", "path") for volume in volumes if get(volume, "hostPath")]
     texts = [*host_paths, *(get(container, "image") for container in containers)]
     return all(isinstance(volume, dict) for volume in volumes) and all(isinstance(text, str) for text in texts)
+
+
+def find_cilium(topology: Topology, control_planes: Iterable[tuple[Node, Sequence[Patch]]]) -> CiliumSettings | None:
+    """Return the settings in the patches of the first control plane that has any, or None.
+
+    The patches are merged first, because a later one may replace or delete a manifest.
+    """
+    for node, patches in control_planes:
+        if not any(CONFIG_MAP in patch.text for patch in patches):
+            continue
+        # These are slow to import, and most stacks do not get here.
+        from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+
+        final = build_shared_config(topology, node, patches, lenient=True)
+        if isinstance(final, FinalConfig) and (part := cilium_part(final.configuration)):
+            return part.cilium
+    return None

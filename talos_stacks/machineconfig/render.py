@@ -8,16 +8,15 @@ from pathlib import Path
 
 from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Location, merge_by_node, secret_placeholder
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
+from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.machineconfig.layers import MANIFESTS, has_import_name, layer_folders
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.placeholder import as_source, placeholder, read_placeholder
-from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.sources import Sources, TotalSize
 from talos_stacks.machineconfig.templates.context import context
 from talos_stacks.machineconfig.templates.deprecated import Format1Facts, deprecation_warnings, record_use
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError, render
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError, output_too_large
-from talos_stacks.machineconfig.total_size import TotalSize
 from talos_stacks.topology import Node, Topology
 
 _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")

@@ -1,23 +1,31 @@
 """The patch files of a project: its own, plus the built-in patches that it neither overrides nor disables."""
 
+import re
 import shutil
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
 
-from talos_stacks.findings import Finding, FindingsError, Location, nearest
-from talos_stacks.machineconfig.built_in import (
-    built_in_patches,
-    check_release,
-    patch_id,
-    uses_built_in_patches,
+from talos_stacks.core import limits
+from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, nearest
+from talos_stacks.findings import Path as KeyPath
+from talos_stacks.machineconfig.built_in import built_in_patches, check_release, patch_id, uses_built_in_patches
+from talos_stacks.machineconfig.charts import chart_path
+from talos_stacks.machineconfig.layers import (
+    MANIFESTS,
+    check_folder,
+    check_root,
+    disabling_files,
+    layer_folders,
+    patch_files_in,
 )
-from talos_stacks.machineconfig.layers import MANIFESTS, check_folder, check_root, disabling_files, patch_files_in
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError
-from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError
+from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_TEMPLATE_LENGTH, TemplateRejectedError
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.lock import ProjectLock, read_lock
+from talos_stacks.topology import Topology
 
 
 class Sources:
@@ -208,3 +216,97 @@ def _read(path: Path, *, exact: bool = False) -> str:
 def _siblings(root: Path, missing: Path) -> list[str]:
     folder = root if missing == root else missing.parent
     return sorted(path.relative_to(root).as_posix() for path in folder.glob("*") if path.is_file())[:5]
+
+
+_MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
+_READS_ANY_KEY = re.compile(
+    r"\b(?:for|set|with)\b[^%]*\.data\b(?!\s*[.\[])|\.data\s*\||\.data\[\s*[^'\"\s]|\.data\.(?:items|keys|values)\b"
+)
+"""Template code that reads a ``data`` mapping without naming a key."""
+
+
+def find_unused_data(topology: Topology, sources: Sources) -> Iterator[Finding]:
+    """Report each ``data`` key that appears in no template, once for all nodes that have it."""
+    paths: dict[tuple[str, str], KeyPath] = {}
+    for variable, path, data in _data_mappings(topology):
+        for key in data:
+            paths.setdefault((variable, key), (*path, "data", key))
+    text = "\n".join([*map(_read_or_skip, sources.templates), str(topology.manifests)]) if paths else ""
+    if _READS_ANY_KEY.search(text):
+        return
+    words = set(re.findall(r"[\w-]+", text))
+    for (variable, key), path in paths.items():
+        if key not in words and (key.replace("-", "_").isidentifier() or key not in text):
+            hint = f"correct the name, use it in a template as {variable}.data.{key}, or remove it"
+            yield Finding.at(path, NOTHING, "has no effect: no template reads it", hint)
+
+
+def _data_mappings(topology: Topology) -> Iterator[tuple[str, KeyPath, Mapping[str, object]]]:
+    """Yield each ``data`` mapping with its owner's template variable and path in the stack file."""
+    yield "cluster", (), topology.data
+    for name, zone in topology.zones.items():
+        yield f"cluster.zones.{name}", ("zones", name), zone.data
+    yield from (("node", topology.place_of(node), node.data) for node in topology.nodes if node.data)
+
+
+def _read_or_skip(path: Path) -> str:
+    try:
+        return limits.read_text(path, _MAX_TEMPLATE_BYTES, errors="replace")
+    except OSError:  # reported when the file is rendered
+        return ""
+
+
+_LISTED_FILES = 3
+_HINT = "remove files or make them smaller, and install large manifests after the cluster is up"
+
+
+class TotalSizeError(FindingsError):
+    """Files are too large together. Nothing more may be read, so this is the only finding."""
+
+
+class TotalSize:
+    """The running total of the files that ``subject`` names."""
+
+    def __init__(self, subject: str, limit: int = limits.NODE_PATCH_BYTES) -> None:
+        self._subject = subject
+        self._limit = limit
+        self._sizes: Counter[str] = Counter()
+        self._total = 0
+
+    def add(self, sizes: Mapping[str, int]) -> None:
+        """Count files, by their path below patches/. Raises TotalSizeError."""
+        self._sizes.update(sizes)
+        self._total += sum(sizes.values())
+        if self._total <= self._limit:
+            return
+        largest = self._sizes.most_common(_LISTED_FILES)
+        files = ", ".join(f"{project_path(source)} ({size / 2**20:.1f} MiB)" for source, size in largest)
+        message = (
+            f"{self._subject} reach {self._total / 2**20:.1f} MiB in total, over the limit of {self._limit >> 20} MiB;"
+            f" the largest files: {files}"
+        )
+        raise TotalSizeError([Finding(Location(project_path(largest[0][0])), message, _HINT)])
+
+
+def require_file_sizes(topology: Topology, sources: Sources) -> None:
+    """Raise TotalSizeError if the files of a node, or those of all nodes, are too large. This reads none of them."""
+    in_folder = cache(lambda folder: _sizes(sources.files(folder)))
+    charts = {chart_path(topology, name) for name in topology.manifests.charts}
+    renderings = sources.own_files(f"{MANIFESTS}/{topology.name}")
+    manifests = _sizes((path, source) for source, path in renderings.items() if source in charts)
+    for name in topology.manifests.folders:
+        manifests |= in_folder(f"{MANIFESTS}/{name}")
+    of_stack = dict(manifests)
+    for node in topology.nodes:
+        of_node = dict(manifests) if node.is_controlplane else {}
+        for folder in layer_folders(topology, node):
+            of_node |= in_folder(folder)
+        TotalSize(f"the patches and manifests of {node.name}").add(of_node)
+        of_stack |= of_node
+    TotalSize("the patches and manifests of all nodes", limits.STACK_PATCH_BYTES).add(of_stack)
+
+
+def _sizes(files: Iterable[tuple[Path, str]]) -> dict[str, int]:
+    """A file that is too large by itself is never read, and gets its own error."""
+    sizes = {source: path.stat().st_size for path, source in files}
+    return {source: size for source, size in sizes.items() if size <= MAX_OUTPUT_LENGTH}

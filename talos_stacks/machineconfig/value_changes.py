@@ -5,12 +5,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.findings import join_names
-from talos_stacks.machineconfig.change_text import format_change
-from talos_stacks.machineconfig.comparable import ComparableConfig
+from talos_stacks.machineconfig.diff import ComparableConfig, compare_for_display, find_renames, format_change
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.paths import ConfigPath, Documents
-from talos_stacks.machineconfig.provenance.causes import Cause
-from talos_stacks.machineconfig.renames import compare_for_display, find_renames
+from talos_stacks.machineconfig.provenance.lookup import Cause
 from talos_stacks.topology import Node, Topology
 
 _HEADER_KEYS = ("apiVersion", "kind", "name")

@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.findings import Finding, Location, Severity, did_you_mean, join_names, plural
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
+from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Node
 

@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, TypeVar
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.machineconfig.derived_patches import with_resolver_document
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
-from talos_stacks.machineconfig.resolver import with_resolver_document
-from talos_stacks.machineconfig.version_changes.model import VersionChange
-from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES
+from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES, VersionChange
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
 from talos_stacks.topology import Node, Topology
 

@@ -8,11 +8,11 @@ from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.core import tokens
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks import FINAL_CHECKS, SCOPES, STACK_CHECKS, exposure, manifests, secrets
+from talos_stacks.machineconfig.checks import FINAL_CHECKS, SCOPES, STACK_CHECKS, firewall, manifests, secrets
 from talos_stacks.machineconfig.checks.new_findings import finding_key
-from talos_stacks.machineconfig.checks.talos_access_sections import API_ACCESS
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.schematic import FactoryInstaller
+from talos_stacks.machineconfig.talos_access import API_ACCESS
 from talos_stacks.machinery.releases.versions import ImageRef, parse_tag
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.state import StateIndex
@@ -48,7 +48,7 @@ class KnownFindings:
         """
         if self._is_taken_over(finding):
             return True
-        if finding.check in (exposure.SECURITY_GROUPS, exposure.PORT_FORWARDS) and not self.state.nodes:
+        if finding.check in (firewall.SECURITY_GROUPS, firewall.PORT_FORWARDS) and not self.state.nodes:
             return bool(self.resources.machines)  # They are exposed until they get their config.
         if finding.check not in SCOPES or not self.state.nodes:
             return bool(self.state.nodes)

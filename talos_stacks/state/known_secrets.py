@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.documents import PatchDocument, parse
 from talos_stacks.machineconfig.kubernetes_secrets import listed_objects
 from talos_stacks.machineconfig.placeholder import has_placeholder, with_markers
-from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
+from talos_stacks.machineconfig.redaction import find_plaintext_secrets
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.state import StateIndex, reveal
 from talos_stacks.state.deployed import DeployedState

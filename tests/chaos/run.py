@@ -38,7 +38,7 @@ from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.updates.catch_up import catch_up
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machinery import Bundle, client_certificate, generate_configuration
 from talos_stacks.machinery.secrets import encode_pem

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.raise_contract.other_stacks import other_stacks
 from talos_stacks.cli.commands.take.secret_uses import render_stacks
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
+from talos_stacks.machineconfig.layers import find_orphaned_patches
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.topology import load
 from tests.cli.support import ROOT, Run

@@ -6,9 +6,9 @@ from functools import cache
 
 from jinja2 import Undefined
 
-from talos_stacks.machineconfig.templates.allowed_attributes import allowed_names
+from talos_stacks.machineconfig.templates.allowed_syntax import allowed_names
 from talos_stacks.machineconfig.templates.context import context
-from talos_stacks.machineconfig.templates.sandbox import Sandbox
+from talos_stacks.machineconfig.templates.environment import Sandbox
 from talos_stacks.topology import load
 from tests.topology.stacks import HERE, cluster, clusters
 

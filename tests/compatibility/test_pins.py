@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.machineconfig.templates.allowed_attributes import allowed_names
+from talos_stacks.machineconfig.templates.allowed_syntax import allowed_names
 from talos_stacks.topology import Disk
 from tests.compatibility import template_variables
 from tests.compatibility.pins import pinned

@@ -4,8 +4,8 @@ import warnings
 
 import pytest
 
-from talos_stacks.machineconfig.templates.allowed_attributes import ATTRIBUTES
-from talos_stacks.machineconfig.templates.sandbox import Sandbox
+from talos_stacks.machineconfig.templates.allowed_syntax import ATTRIBUTES
+from talos_stacks.machineconfig.templates.environment import Sandbox
 from talos_stacks.topology import load
 from tests.topology.stacks import cluster, clusters
 

@@ -25,8 +25,8 @@ from talos_stacks.components.update import new_cluster
 
 from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.machineconfig import orphaned_patches
-from talos_stacks.machineconfig.orphaned_patches import load_topologies
+from talos_stacks.machineconfig import layers
+from talos_stacks.machineconfig.layers import load_topologies
 from talos_stacks.topology import Topology
 from tests.checkout import ROOT
 from tests.components.transforms.engine import Transforms
@@ -122,7 +122,7 @@ def run_program(
         patch.object(Rollout, "wait_for_successors", AsyncMock()),
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
         patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
-        patch.object(orphaned_patches, "load_topologies", _load_examples_once),
+        patch.object(layers, "load_topologies", _load_examples_once),
         nullcontext() if has_endpoint else patch.object(imported_pki, "_find_cluster", AsyncMock(return_value=None)),
         nullcontext() if has_endpoint else patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
         _without_debug_data(),

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.machineconfig import Patch, PlanError, make_plan
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
 from talos_stacks.machinery import ConfigError as MachineryError

@@ -5,7 +5,7 @@ from pathlib import Path
 from ruamel.yaml import YAML
 
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers, with_markers
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.topology import Topology, load

@@ -2,8 +2,8 @@
 
 import pytest
 
-from talos_stacks.machineconfig.address_move import has_static_address, with_etcd_at
 from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.network_changes import has_static_address, with_etcd_at
 from talos_stacks.machinery import parse_configuration
 
 MAIN = """version: v1alpha1

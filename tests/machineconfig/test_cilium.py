@@ -6,7 +6,7 @@ import re
 import pytest
 import yaml
 
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
+from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.machineconfig.firewall import RuleSet, network_span
 from tests.machineconfig.cilium_stacks import (
     DEFAULT_POOL,

@@ -6,7 +6,7 @@ import textwrap
 import pytest
 import yaml
 
-from talos_stacks.machineconfig.checks.secret_values import check_secret_values
+from talos_stacks.machineconfig.checks import check_secret_values
 from talos_stacks.machineconfig.placeholder import placeholder, resolve_patch_secrets, substitute_in_manifest
 from tests.machineconfig.awkward_texts import AWKWARD_TEXTS
 from tests.machineconfig.stacks import check_patches, rendered, stack, write

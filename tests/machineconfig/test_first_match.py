@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.machineconfig.checks.audit_rules import covers
+from talos_stacks.machineconfig.checks.first_match import covers
 from tests.machineconfig.queries import document, findings_of
 from tests.machineconfig.stacks import errors_and_warnings
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import placeholder_bundle

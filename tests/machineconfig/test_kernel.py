@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machinery import generate_configuration, generate_secrets, parse_configuration
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS

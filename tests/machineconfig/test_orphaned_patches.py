@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
+from talos_stacks.machineconfig.layers import find_orphaned_patches
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, LIBRARIES

@@ -8,7 +8,7 @@ import pytest
 
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import (
     finding_with_markers,
     increment_quote_depth,

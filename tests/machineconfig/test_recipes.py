@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.migration.restricted_secrets import restricted_uses

@@ -2,10 +2,9 @@
 
 from typing import Any
 
-from talos_stacks.machineconfig.change_text import format_change
+from talos_stacks.machineconfig.diff import compare_for_display, format_change
 from talos_stacks.machineconfig.paths import title_of
 from talos_stacks.machineconfig.redaction import Redacted
-from talos_stacks.machineconfig.renames import compare_for_display
 
 Document = dict[str, Any]
 

@@ -6,8 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machineconfig import NodeFacts
-from talos_stacks.machineconfig.final_config import sizing_bundle
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args, sizing_bundle
 from talos_stacks.machineconfig.placeholder import with_markers
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_STEPS
 from talos_stacks.topology import ROLES, Role

@@ -8,8 +8,7 @@ from talos_stacks.core import limits
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.charts import chart_path
 from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.machineconfig.total_size import TotalSizeError, require_file_sizes
+from talos_stacks.machineconfig.sources import Sources, TotalSizeError, require_file_sizes
 from talos_stacks.topology import load
 
 MIB = 2**20

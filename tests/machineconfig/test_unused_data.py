@@ -5,8 +5,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.machineconfig.unused_data import find_unused_data
+from talos_stacks.machineconfig.sources import Sources, find_unused_data
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 

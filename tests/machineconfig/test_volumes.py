@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.checks.selectors import evaluate_selector, is_unique_selector
+from talos_stacks.machineconfig.checks.disks import evaluate_selector, is_unique_selector
 from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, errors_and_warnings
 
 WHOLE = (

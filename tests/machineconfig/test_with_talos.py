@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machinery import (
     Bundle,
     Configuration,

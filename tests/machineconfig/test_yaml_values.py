@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration
 from tests.machineconfig.stacks import rendered, stack

@@ -9,7 +9,7 @@ from itertools import combinations_with_replacement, product
 from pathlib import Path
 from textwrap import dedent
 
-from talos_stacks.machineconfig.generation import generate_args as arguments_of
+from talos_stacks.machineconfig.final_config import generate_args as arguments_of
 from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pki import generate_secrets

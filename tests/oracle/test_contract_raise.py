@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.main import main
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
 from tests.cli.raise_contract.support import (

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.machineconfig.version_changes.model import VersionChange
-from talos_stacks.machineconfig.version_changes.table import INSECURE_MOUNT, VERSION_CHANGES
+from talos_stacks.machineconfig.version_changes.table import INSECURE_MOUNT, VERSION_CHANGES, VersionChange
 from talos_stacks.machinery.releases.compatibility import SUPPORT
 from tools.docs.formatting import code_block, sentence, table
 

@@ -7,8 +7,8 @@ import pulumi
 from pulumi_openstack import networking
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
-from talos_stacks.machineconfig.security_groups import IngressRule, security_group_rules
+from talos_stacks.machineconfig.cilium import CiliumSettings
+from talos_stacks.machineconfig.ingress import IngressRule, security_group_rules
 from talos_stacks.topology import MachineType, Node, Topology
 
 from .deployed import DeployedResources

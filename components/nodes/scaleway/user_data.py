@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import pulumi
 
-from talos_stacks.machineconfig.maintenance import maintenance_config
+from talos_stacks.machineconfig.firewall import maintenance_config
 from talos_stacks.topology import ScalewayNode, Topology
 
 from ..inputs import changed_inputs

@@ -36,7 +36,7 @@ from talos_stacks.core.console.hints import address_hints
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.machineconfig.provenance.causes import Cause, OriginsTable, cause_finder
+from talos_stacks.machineconfig.provenance.lookup import Cause, OriginsTable, cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, stackfile

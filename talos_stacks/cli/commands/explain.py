@@ -12,6 +12,7 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_verbati
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.secret_patterns import has_secret_object
 from talos_stacks.core.trees import map_strings, walk
+from talos_stacks.machineconfig.final_config import SampledPaths
 from talos_stacks.machineconfig.paths import (
     ConfigPath,
     Path,
@@ -26,7 +27,6 @@ from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
 from talos_stacks.machineconfig.redaction import is_hidden
-from talos_stacks.machineconfig.samples import SampledPaths
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
 

@@ -3,16 +3,21 @@
 from talos_stacks.cli.configs.difference import NodeDifference
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.errors import CliError
-from talos_stacks.machineconfig.comparable import ComparableConfig, comparable_pair, with_secret_paths
-from talos_stacks.machineconfig.diff import Change, parse_documents
+from talos_stacks.machineconfig.diff import (
+    Change,
+    ComparableConfig,
+    comparable_pair,
+    compare_for_display,
+    parse_documents,
+    with_secret_paths,
+)
 from talos_stacks.machineconfig.immutable_fields import immutable_changes
 from talos_stacks.machineconfig.paths import kind_of, without_indexes
-from talos_stacks.machineconfig.provenance.causes import Cause
+from talos_stacks.machineconfig.provenance.lookup import Cause
 from talos_stacks.machineconfig.redaction import (
     Redacted,
     secret_paths,
 )
-from talos_stacks.machineconfig.renames import compare_for_display
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node
 

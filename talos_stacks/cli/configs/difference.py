@@ -7,10 +7,9 @@ from typing import Any
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.findings import plural
-from talos_stacks.machineconfig.change_text import SIGNS, format_change, is_redacted
-from talos_stacks.machineconfig.diff import Change
+from talos_stacks.machineconfig.diff import SIGNS, Change, format_change, is_redacted
 from talos_stacks.machineconfig.immutable_fields import ImmutableChange
-from talos_stacks.machineconfig.provenance.causes import Cause
+from talos_stacks.machineconfig.provenance.lookup import Cause
 from talos_stacks.machineconfig.provenance.trace import MISSING
 
 _COLORS = {"removed": "red", "changed": "yellow", "added": "green"}

@@ -12,9 +12,17 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.masking import add_secrets
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError
-from talos_stacks.machineconfig.bootstrap_manifests import bootstrap_objects
-from talos_stacks.machineconfig.generation import argument_sources, generate_args
+from talos_stacks.machineconfig.final_config import (
+    SampledPaths,
+    argument_sources,
+    generate_args,
+    placeholder_config,
+    sampled_paths,
+    with_placeholders,
+    with_samples,
+)
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
+from talos_stacks.machineconfig.manifests import bootstrap_objects
 from talos_stacks.machineconfig.placeholder import (
     machine_secrets,
     placeholder_bundle,
@@ -25,13 +33,6 @@ from talos_stacks.machineconfig.placeholder import (
 from talos_stacks.machineconfig.plan import plan_from_sources
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
-from talos_stacks.machineconfig.samples import (
-    SampledPaths,
-    placeholder_config,
-    sampled_paths,
-    with_placeholders,
-    with_samples,
-)
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.state.running_zones import in_machine_zones
@@ -206,7 +207,7 @@ def _secret_errors(plan: Plan, state: "DeployedState") -> Iterator[str]:
     }
     if not with_secrets:
         return
-    from talos_stacks.machineconfig.checks.secret_values import check_secret_values  # slow, and rarely needed
+    from talos_stacks.machineconfig.checks import check_secret_values  # slow, and rarely needed
 
     message = "is invalid with the real value of a secret; the reason is hidden, as it could contain the value"
     yield from dict.fromkeys(map(str, check_secret_values(plan.topology, with_secrets, message)))

@@ -10,7 +10,7 @@ from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, as_forwards
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.machineconfig.security_groups import security_group_rules
+from talos_stacks.machineconfig.ingress import security_group_rules
 from talos_stacks.platforms.clients import openstack_login, platform_client
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import OpenStackSettings, Topology

@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.machineconfig.address_move import has_static_address
+from talos_stacks.machineconfig.network_changes import has_static_address
 from talos_stacks.machinery import Configuration, parse_configuration
 
 

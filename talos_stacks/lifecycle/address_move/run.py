@@ -30,13 +30,13 @@ from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.machineconfig.address_move import (
+from talos_stacks.machineconfig.network_changes import (
     has_static_address,
     is_same_except_for_rules,
+    left_after_revert,
     with_etcd_at,
     with_network_of,
 )
-from talos_stacks.machineconfig.network_changes import left_after_revert
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.topology import Topology
 

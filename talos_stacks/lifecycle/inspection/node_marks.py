@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
-from talos_stacks.machineconfig.pod_impact.model import as_list
+from talos_stacks.machineconfig.pod_impact import as_list
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get

@@ -30,9 +30,9 @@ from talos_stacks.lifecycle.updates.drift import NodeComparison
 from talos_stacks.lifecycle.updates.failed_upgrades import talos_in, with_rollbacks
 from talos_stacks.lifecycle.updates.found_work import with_address, with_config, with_talos, with_unbooted
 from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.machineconfig.address_move import has_static_address
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config
+from talos_stacks.machineconfig.network_changes import has_static_address
 from talos_stacks.machinery.releases.versions import release_of
 from talos_stacks.state.begun_update import Targets
 from talos_stacks.state.deployed import Ahead, DeployedState, InstalledTalos

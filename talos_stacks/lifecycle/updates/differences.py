@@ -9,13 +9,12 @@ from talos_stacks.findings import Path
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.lifecycle.updates.planning import compare_nodes
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.comparable import ComparableConfig, comparable_pair
-from talos_stacks.machineconfig.generation import argument_sources, generate_args
+from talos_stacks.machineconfig.diff import ComparableConfig, comparable_pair
+from talos_stacks.machineconfig.final_config import argument_sources, generate_args, placeholder_config
 from talos_stacks.machineconfig.placeholder import machine_secrets, resolve_patch_secrets
-from talos_stacks.machineconfig.provenance.causes import OriginsTable, cause_finder
+from talos_stacks.machineconfig.provenance.lookup import OriginsTable, cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
-from talos_stacks.machineconfig.samples import placeholder_config
 from talos_stacks.machineconfig.value_changes import ValueChange, node_effects, value_changes
 from talos_stacks.machinery import Bundle
 from talos_stacks.state.deployed import DeployedState

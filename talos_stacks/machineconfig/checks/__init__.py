@@ -12,79 +12,56 @@ from typing import Generic, Literal, TypeVar
 
 from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks import (
-    address_source,
     addresses,
     argument_conflicts,
     arguments,
-    bus_paths,
-    cilium,
-    collisions,
+    boot_image,
+    cni,
     components,
-    containerd,
     contract_format,
-    custom_links,
-    disk_names,
     disks,
-    encryption,
-    exposure,
-    extensions,
     file_syntax,
     files,
     final,
     firewall,
     first_match,
-    ignored_empty_values,
     interfaces,
-    links,
     lists,
     machine,
     managed_fields,
     manifests,
-    mounts,
     network,
-    peers,
-    pods,
-    policies,
     primary_link,
-    probes,
-    public_images,
     registries,
-    releases,
     runtime_values,
-    search_domains,
-    second_cni,
     secrets,
-    secure_boot,
-    static_pods,
     structure,
     takeover,
     talos_access,
     talosctl,
     values,
-    yaml_text,
-)
-from talos_stacks.machineconfig.checks.deduplicate import (
-    DECODING_CHECKS,
-    MANAGED_FIELD,
-    PREFERRED_CHECKS,
-    TALOS_REJECTS,
-    is_duplicate,
 )
 from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
+from talos_stacks.machineconfig.checks.secrets import MARKER
 from talos_stacks.machineconfig.checks.unapplied_keys import check_removed_values, check_stack_keys
 from talos_stacks.machineconfig.checks.waivers import (
     CHANGE_CHECKS,
+    DECODING_CHECKS,
+    MANAGED_FIELD,
     NODE_FAULT,
+    PREFERRED_CHECKS,
     PROJECT_CHECKS,
     REMOVED_BY_IMPORT,
+    TALOS_REJECTS,
     check_narrow_waivers,
     check_waivers,
+    is_duplicate,
     is_waived,
 )
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.layers import has_import_name
-from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.model import Patch, redact_finding
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.topology import Topology
@@ -133,23 +110,23 @@ def docstring_summary(function: Callable[..., object]) -> str:
 
 _UNRENDERED = "template-in-plain-file"
 PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
-    Check(_UNRENDERED, yaml_text.check_template_suffix, per_patch=True),
-    Check("yaml", yaml_text.check_yaml_syntax, per_patch=True),
-    Check("key-twice", yaml_text.check_duplicate_keys, per_patch=True),
-    Check("mapping", yaml_text.check_mapping, per_patch=True),
-    Check("json-patch", yaml_text.check_json_patch, per_patch=True),
-    Check("kind-and-version", yaml_text.check_kind_and_version, per_patch=True),
+    Check(_UNRENDERED, structure.check_template_suffix, per_patch=True),
+    Check("yaml", structure.check_yaml_syntax, per_patch=True),
+    Check("key-twice", structure.check_duplicate_keys, per_patch=True),
+    Check("mapping", structure.check_mapping, per_patch=True),
+    Check("json-patch", structure.check_json_patch, per_patch=True),
+    Check("kind-and-version", structure.check_kind_and_version, per_patch=True),
     Check("unknown-kind", structure.check_document_kinds, per_patch=True),
     Check("unknown-key", structure.check_unknown_keys, per_patch=True),
     Check("patch-word", structure.check_patch_directives, per_patch=True),
     Check("wrong-type", structure.check_value_types, per_patch=True),
     Check("read-differently", values.check_misread_values, per_patch=True),
     Check("null-deletes-nothing", values.check_null_values, per_patch=True),
-    Check("document-twice", collisions.check_duplicate_documents),
-    Check("document-rivals", collisions.check_conflicting_kinds),
-    Check("document-and-field", collisions.check_conflicting_fields),
+    Check("document-twice", contract_format.check_duplicate_documents),
+    Check("document-rivals", contract_format.check_conflicting_kinds),
+    Check("document-and-field", contract_format.check_conflicting_fields),
     Check("form-of-contract", contract_format.check_contract_format),
-    Check("volume-name", collisions.check_volume_names),
+    Check("volume-name", contract_format.check_volume_names),
     Check("interface-twice", interfaces.check_duplicate_interfaces),
     Check("vlan-twice", interfaces.check_duplicate_vlans),
     Check("interface-name", interfaces.check_interface_names),
@@ -179,7 +156,7 @@ WARNING_CHECKS: tuple[Check[NodePatches], ...] = (
     Check(secrets.IN_PLAINTEXT, secrets.check_plaintext_secrets, per_patch=True, scope="cluster"),
     Check("overwritten", managed_fields.check_overwritten_fields),
     Check("grub-only-arguments", machine.check_grub_only_arguments),
-    Check("empty-search-domains", search_domains.check_empty_search_domains),
+    Check("empty-search-domains", network.check_empty_search_domains),
 )
 """Checks of rendered patches that only warn, or that reject only what is new."""
 
@@ -187,10 +164,10 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check(TALOS_REJECTS, final.check_talos_errors, ignores_placeholders=True),
     Check(MANAGED_FIELD, managed_fields.check_managed_fields, ignores_placeholders=True),
     Check("missing-secret", secrets.check_kubernetes_secrets),
-    Check("custom-links", custom_links.check_custom_links),
-    Check("no-address", address_source.check_address_source),
-    Check("no-address-guess", address_source.check_doubtful_address_source, warning=True),
-    Check("release-defect", releases.check_release_defects, scope="cluster"),
+    Check("custom-links", network.check_custom_links),
+    Check("no-address", addresses.check_address_source),
+    Check("no-address-guess", addresses.check_doubtful_address_source, warning=True),
+    Check("release-defect", boot_image.check_release_defects, scope="cluster"),
     Check("api-certificate", final.check_api_server_sans),
     Check("api-port", final.check_api_server_port),
     Check("machine-certificate", final.check_machine_sans),
@@ -201,27 +178,27 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("etcd-second-network", final.check_etcd_second_network, warning=True, ignores_placeholders=True),
     Check("floating-endpoint", final.check_floating_endpoint, warning=True),
     Check("message-size", final.check_message_size),
-    Check("tpm-key", encryption.check_tpm_keys),
-    Check(secure_boot.ID, secure_boot.check_firmware, warning=True),
-    Check("kms-only", encryption.check_kms_only, warning=True),
-    Check("bus-path", bus_paths.check_bus_paths, warning=True, ignores_placeholders=True),
-    Check("kubeadm-encryption", encryption.check_kubeadm_encryption, warning=True),
+    Check("tpm-key", secrets.check_tpm_keys),
+    Check(boot_image.ID, boot_image.check_firmware, warning=True),
+    Check("kms-only", secrets.check_kms_only, warning=True),
+    Check("bus-path", disks.check_bus_paths, warning=True, ignores_placeholders=True),
+    Check("kubeadm-encryption", secrets.check_kubeadm_encryption, warning=True),
     Check("kubeadm-etcd", takeover.check_etcd_version),
     Check("kubeadm-snapshot", takeover.check_etcd_backup),
     Check("whole-disk", disks.check_disk_selectors, ignores_placeholders=True),
     Check("whole-disk-guess", disks.check_ambiguous_selectors, warning=True),
-    Check("disk-name", disk_names.check_disk_names, scope="node", ignores_placeholders=True),
+    Check("disk-name", disks.check_disk_names, scope="node", ignores_placeholders=True),
     Check("too-large", disks.check_system_disk_capacity, ignores_placeholders=True),
     Check("no-room", disks.check_ephemeral_limit, scope="node"),
-    Check("mount", mounts.check_mounts, warning=True, ignores_placeholders=True),
-    Check(exposure.SECURITY_GROUPS, exposure.check_security_groups, scope="cluster"),
-    Check(exposure.PORT_FORWARDS, exposure.check_port_forwards, scope="node"),
+    Check("mount", files.check_mounts, warning=True, ignores_placeholders=True),
+    Check(firewall.SECURITY_GROUPS, firewall.check_security_groups, scope="cluster"),
+    Check(firewall.PORT_FORWARDS, firewall.check_port_forwards, scope="node"),
     Check("firewall-locks-out", firewall.check_required_ports),
     Check("firewall-drops-answers", firewall.check_dropped_replies),
     Check(firewall.NODE_PORTS_CHECK, firewall.check_closed_node_ports, scope="cluster"),
-    Check("vlan-mtu", links.check_vlan_mtu, ignores_placeholders=True),
-    Check("default-route-twice", links.check_default_routes, ignores_placeholders=True),
-    Check("link-name", links.check_link_names),
+    Check("vlan-mtu", interfaces.check_vlan_mtu, ignores_placeholders=True),
+    Check("default-route-twice", interfaces.check_default_routes, ignores_placeholders=True),
+    Check("link-name", interfaces.check_link_names),
     Check("address-of-pods", addresses.check_pod_subnet_overlap, ignores_placeholders=True),
     Check("address-of-services", addresses.check_service_subnet_overlap, warning=True, ignores_placeholders=True),
     Check("server-of-pods", addresses.check_external_servers, ignores_placeholders=True),
@@ -233,10 +210,10 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     ),
     Check("unusable-address", addresses.check_unusable_addresses, warning=True, ignores_placeholders=True),
     Check("unreached-gateway", addresses.check_route_gateways, ignores_placeholders=True),
-    Check("node-mask", pods.check_node_cidr_mask, ignores_placeholders=True),
-    Check("pods-without-addresses", pods.check_max_pods, warning=True, ignores_placeholders=True),
-    Check("second-cni", second_cni.check_second_cni, scope="cluster"),
-    Check("cilium-services", cilium.check_service_proxy, scope="cluster"),
+    Check("node-mask", argument_conflicts.check_node_cidr_mask, ignores_placeholders=True),
+    Check("pods-without-addresses", argument_conflicts.check_max_pods, warning=True, ignores_placeholders=True),
+    Check("second-cni", cni.check_second_cni, scope="cluster"),
+    Check("cilium-services", cni.check_service_proxy, scope="cluster"),
     Check("mirror-path", registries.check_missing_mirror_path, ignores_placeholders=True),
     Check("mirror-path-twice", registries.check_doubled_mirror_path, warning=True, ignores_placeholders=True),
     Check("unused-credential", registries.check_unused_credentials, warning=True),
@@ -247,7 +224,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("argument-conflict", argument_conflicts.check_conflicting_arguments, ignores_placeholders=True, fatal=True),
     Check("listen-address", argument_conflicts.check_listen_addresses, ignores_placeholders=True, fatal=True),
     Check("overridden-argument", argument_conflicts.check_overridden_arguments, warning=True),
-    Check("health-probe", probes.check_health_probes, ignores_placeholders=True),
+    Check("health-probe", arguments.check_health_probes, ignores_placeholders=True),
     Check("etcd-image", arguments.check_etcd_image, ignores_placeholders=True, fatal=True),
     Check("runtime-value", runtime_values.check_fixed_sets, ignores_placeholders=True),
     Check("resource-quantity", runtime_values.check_resource_quantities, ignores_placeholders=True),
@@ -261,23 +238,23 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("unwritten-file", files.check_missing_files, scope="node", ignores_placeholders=True, fatal=True),
     Check("file-syntax", file_syntax.check_file_syntax),
     Check("file-syntax-guess", file_syntax.check_other_file_syntax, warning=True, ignores_placeholders=True),
-    Check("containerd-ignores", containerd.check_ignored_settings, warning=True),
-    Check("audit-policy", policies.check_audit_policy),
+    Check("containerd-ignores", file_syntax.check_ignored_settings, warning=True),
+    Check("audit-policy", first_match.check_audit_policy),
     Check("first-match", first_match.check_fatal_first_matches),
     Check("unreached", first_match.check_unreachable_rules, warning=True),
-    Check("anonymous-access", policies.check_anonymous_access, scope="cluster"),
+    Check("anonymous-access", first_match.check_anonymous_access, scope="cluster"),
     Check(talos_access.ADMIN, talos_access.check_admin_role),
     Check("talos-access-disabled", talos_access.check_not_disabled),
     Check("talos-access-namespaces", talos_access.check_shared_roles, warning=True),
     Check("talos-access-audit", talos_access.check_audit_stages),
     Check("talos-access-identity", talos_access.check_authenticator, warning=True),
     Check(manifests.READABLE_SECRET, manifests.check_exposed_secrets, scope="cluster"),
-    Check("static-pod", static_pods.check_static_pod_fields, ignores_placeholders=True),
-    Check("static-pod-twice", static_pods.check_static_pod_names),
-    Check("missing-extension", extensions.check_required_extensions),
-    Check("extension-waits", extensions.check_extension_configs, scope="node"),
-    Check("longhorn-extensions", extensions.check_longhorn_extensions, scope="node"),
-    Check("empty-unsets-nothing", ignored_empty_values.check_empty_values),
+    Check("static-pod", components.check_static_pod_fields, ignores_placeholders=True),
+    Check("static-pod-twice", components.check_static_pod_names),
+    Check("missing-extension", boot_image.check_required_extensions),
+    Check("extension-waits", boot_image.check_extension_configs, scope="node"),
+    Check("longhorn-extensions", boot_image.check_longhorn_extensions, scope="node"),
+    Check("empty-unsets-nothing", values.check_empty_values),
     Check("delete-misses", contract_format.check_ineffective_deletes, warning=True),
     Check(REMOVED_BY_IMPORT, check_removed_values, warning=True),
     Check("list-doubles", lists.check_list_duplicates),
@@ -289,11 +266,11 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
-    Check("disk-twice", disk_names.check_shared_disks, scope="node"),
-    Check(peers.UNLIKE_PEERS, peers.check_setup_of_peers, warning=True),
-    Check(cilium.PORTS, cilium.check_ports, scope="cluster"),
-    Check(cilium.POD_NETWORK, cilium.check_pod_network, warning=True),
-    Check(cilium.DNS, cilium.check_dns, warning=True),
+    Check("disk-twice", disks.check_shared_disks, scope="node"),
+    Check(takeover.UNLIKE_PEERS, takeover.check_setup_of_peers, warning=True),
+    Check(cni.PORTS, cni.check_ports, scope="cluster"),
+    Check(cni.POD_NETWORK, cni.check_pod_network, warning=True),
+    Check(cni.DNS, cni.check_dns, warning=True),
 )
 """Checks that compare the final configs of all nodes."""
 
@@ -382,15 +359,13 @@ def final_findings(
         elif name not in invalid_nodes:
             yield finding_with_markers(replace(final, check=_MERGE_FAILED))
     findings = [
-        releases.as_warning_if_untested(final, finding)
+        boot_image.as_warning_if_untested(final, finding)
         for check in FINAL_CHECKS
         for final in finals
         for finding in check.findings(final)
         if not (check.ignores_placeholders and final.is_about_placeholder(finding))
     ]
-    findings += [
-        finding_with_markers(finding) for final in finals for finding in public_images.check_public_images(final)
-    ]
+    findings += [finding_with_markers(finding) for final in finals for finding in secrets.check_public_images(final)]
     findings += [finding for check in STACK_CHECKS for finding in check.findings(finals)]
     reported += [
         finding for finding in findings if finding.check in PREFERRED_CHECKS and not is_waived(topology, finding)
@@ -442,6 +417,19 @@ def check_all(
     errors = (_with_import_hint(topology, finding) for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
     # A waiver for Cilium may be meant for `doctor`, which reads the settings from the cluster.
-    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT, *PROJECT_CHECKS, *cilium.COMPARISONS} if complete else ()
+    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT, *PROJECT_CHECKS, *cni.COMPARISONS} if complete else ()
     warnings += tuple(check_narrow_waivers(topology, findings, completed=completed))
     return CheckResult((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)
+
+
+def check_secret_values(topology: Topology, patches: Mapping[str, Sequence[Patch]], message: str) -> list[Finding]:
+    """Return the errors in the nodes' resolved patches. ``message`` replaces their text, which could hold a secret.
+
+    The stack file has no secret, so its values are named only if no patch has an error. A marker in a secret's
+    value is only text.
+    """
+    errors = [error for error in check_all(topology, patches, complete=False).errors if error.check != MARKER]
+    causes = [error for error in errors if not error.location.is_in_stack_file] or errors
+    all_patches = [patch for node_patches in patches.values() for patch in node_patches]
+    redacted = (redact_finding(error, message, all_patches) for error in causes)
+    return sorted(redacted, key=str)  # The checks follow the order of map keys, which would reveal a secret one.

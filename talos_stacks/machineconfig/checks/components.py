@@ -1,16 +1,19 @@
-"""Check the arguments and settings of the kubelet, etcd and the control plane components."""
+"""Check the settings of the kubelet, etcd, the control plane components and other static pods."""
 
 from collections.abc import Iterator
 from dataclasses import replace
 
 from talos_stacks.findings import Finding, Path, did_you_mean, join_names, show
-from talos_stacks.machineconfig.checks.moved_fields import flag_advice
+from talos_stacks.machineconfig.checks.arguments import is_enabled
+from talos_stacks.machineconfig.checks.contract_format import flag_advice
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.arguments import managed_arguments
 from talos_stacks.machinery.checks.names import TAINT_EFFECTS, key_problem
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.kubelet import KUBELET_SETTINGS, has_expected_type
+from talos_stacks.machinery.values import get
 
 COMPONENTS = {
     "apiServer": "the API server",
@@ -145,3 +148,34 @@ def check_registration_taints(final: FinalConfig) -> Iterator[Finding]:
         elif effect not in TAINT_EFFECTS:
             message = f"the kubelet cannot register the node: unknown taint effect {show(effect)}"
             yield final.finding(message, f"use one of {', '.join(TAINT_EFFECTS)}", path=path)
+
+
+_CONTROL_PLANE_PODS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+_REQUIRED_KEYS: tuple[Path, ...] = (("metadata", "name"), ("spec", "containers"))
+
+
+def check_static_pod_fields(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a static pod that lacks a name, containers or images, because the kubelet then rejects all static pods."""
+    for title, path, pod in final.all_at("machine", "pods", "*"):
+        containers = get(pod, "spec", "containers")
+        missing = [keys for keys in _REQUIRED_KEYS if not get(pod, *keys)]
+        for index, container in enumerate(containers if isinstance(containers, list) else ()):
+            missing += [("spec", "containers", index, key) for key in ("name", "image") if not get(container, key)]
+        for keys in missing:
+            message = f"a static pod has no {format_config_path(MAIN, keys)}, so the kubelet rejects all static pods"
+            yield final.finding(message, "add it, or remove the pod", title=title, path=path)
+
+
+def check_static_pod_names(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a static pod named like another one or like a control plane pod, because only one of them runs."""
+    first_by_name: dict[tuple[str, str], tuple[str, Path]] = {
+        ("kube-system", pod): ("", ()) for pod in _CONTROL_PLANE_PODS if is_enabled(final, pod)
+    }
+    for title, path, metadata in final.all_at("machine", "pods", "*", "metadata"):
+        fields, name_path = metadata if isinstance(metadata, dict) else {}, (*path, "name")
+        name = str(fields.get("namespace", "default")), str(fields.get("name", ""))
+        other, other_path = first_by_name.setdefault(name, (title, name_path))
+        if name[1] and (other, other_path) != (title, name_path):  # the static-pod check reports a missing name
+            first = f"at {final.source_of(other_path, other)}" if other else "by Talos"
+            message = f"static pod {'/'.join(name)} is already defined {first}, and the kubelet runs only one"
+            yield final.finding(message, "use another name", title=title, path=name_path)

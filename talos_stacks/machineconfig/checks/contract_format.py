@@ -1,32 +1,163 @@
-"""Check that patches use v1alpha1 fields or their replacement documents, whichever the version contract requires."""
+"""Check that patches use v1alpha1 fields or their replacement documents, as the contract requires, and never both."""
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
 
-from talos_stacks.findings import Finding, format_path
-from talos_stacks.machineconfig.checks.moved_fields import (
-    CONFLICTING,
-    MOVED,
-    REMOVED,
-    REPLACED,
-    hint_for,
-    hint_for_older_contract,
-)
+from talos_stacks.findings import Finding, Path, format_path, join_names
+from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.contracts.parts import kept_kinds, part_of
-from talos_stacks.machineconfig.deletes import PATCH, deletes_document
-from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.documents import PATCH, Entry, deletes_document, only_deletes
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
-from talos_stacks.machineconfig.link_settings import LINK_KINDS
+from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, is_imported_patch
+from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY, LINK_KINDS
 from talos_stacks.machineconfig.paths import format_config_path
+from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
-from talos_stacks.machinery.fields import FIELD_MAPPINGS
-from talos_stacks.machinery.moved_fields import MOVED_FIELDS, OPTIONAL_KINDS, MovedField
+from talos_stacks.machinery.fields import FIELD_MAPPINGS, v1alpha1_field_of
+from talos_stacks.machinery.moved_fields import (
+    AUTHENTICATION,
+    MOVED_FIELDS,
+    MOVED_FLAGS,
+    OPTIONAL_KINDS,
+    SIGNING_ALGORITHMS,
+    MovedField,
+)
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.values import get
+
+Advice = str | Callable[[Entry], str]
+"""A hint, or a function that derives it from the field's value."""
+
+MOVED = tuple(
+    move
+    for move in FIELD_MAPPINGS
+    if move.kind not in OPTIONAL_KINDS
+    and any(move.field[: len(prefix)] == prefix for prefix in conflicting_fields(move.kind))
+)
+"""Fields that conflict with their replacement document."""
+
+
+def _switch(if_true: str, if_false: str) -> Advice:
+    return lambda entry: if_true if entry.text.lower() in TRUE_WORDS else if_false
+
+
+def _stack_key(key: str) -> str:
+    return f"remove it, and set {key} in the stack file"
+
+
+def _cni(name: Entry) -> str:
+    return _stack_key(f"network.cni: {'flannel' if name.text == 'flannel' else 'none'}")
+
+
+def _arguments(row: MovedField, arguments: Entry) -> str:
+    """Return the hint for the extraArgs of a component, some of which may have a key of their own."""
+    return flag_advice(row.path[1], row.kind, [str(argument.path[-1]) for argument in arguments.keys])
+
+
+def flag_advice(component: str, kind: str, flags: Sequence[str]) -> str:
+    """Say where the flags of a component belong if it is configured by a document of this kind."""
+    exceptions = dict(MOVED_FLAGS[component])
+    if any(flag in flags for flag, text in exceptions.items() if text == AUTHENTICATION):
+        exceptions["oidc-"] = AUTHENTICATION  # a patch replaces all of it, including the issuer from the stack file
+    replaced: dict[str, list[str]] = {}
+    for name in (flag for flag in flags if flag != SIGNING_ALGORITHMS):
+        replacement = next((text for prefix, text in exceptions.items() if name.startswith(prefix)), "")
+        replaced.setdefault(replacement, []).append(name)
+    hints = [f"use {text} for {join_names(names)}" for text, names in replaced.items() if text]
+    if SIGNING_ALGORITHMS in flags:
+        hints.append(f"remove {SIGNING_ALGORITHMS}, because the authentication config accepts all algorithms")
+    if "" in replaced or not hints:
+        hints.append(f"use extraArgs in a {kind}{' for the rest' if hints else ''}")
+    return "; ".join(hints)
+
+
+def _interfaces(interfaces: Entry) -> str:
+    kinds = dict.fromkeys(kind for interface in interfaces.items for kind in _documents_of(interface))
+    return f"use {join_names([f'a {kind}' for kind in kinds or ('LinkConfig',)])}"
+
+
+def _documents_of(interface: Entry) -> Iterator[str]:
+    """Yield the kinds of the documents that together replace one entry of machine.network.interfaces."""
+    if interface.get("deviceSelector") or interface.get("bond", "deviceSelectors"):
+        yield "LinkAliasConfig"
+    yield next((kind for key, kind in KIND_BY_INTERFACE_KEY.items() if _is_on(interface.get(key))), "LinkConfig")
+    for link in (interface, *interface.items_at("vlans")):
+        if link is not interface:
+            yield "VLANConfig"
+        if _is_on(link.get("dhcp")):
+            ipv4 = link.get("dhcpOptions", "ipv4")
+            yield from ("DHCPv4Config",) if ipv4 is None or _is_on(ipv4) else ()
+            yield from ("DHCPv6Config",) if _is_on(link.get("dhcpOptions", "ipv6")) else ()
+        if link.get("vip"):
+            yield "HCloudVIPConfig" if link.get("vip", "hcloud") else "Layer2VIPConfig"
+
+
+def _is_on(entry: Entry | None) -> bool:
+    return entry is not None and (bool(entry.keys) or entry.text.lower() in TRUE_WORDS)
+
+
+def _advice(row: MovedField) -> Advice:
+    if row.hint:
+        return row.hint if isinstance(row.hint, str) else _switch(*row.hint)
+    if row.stack_key:
+        return _stack_advice(row.stack_key)
+    if row.convert == "negate":
+        return _switch(f"use enabled: false in a {row.kind}", f"use enabled: true in a {row.kind}")
+    if row.path[-1] == "extraArgs" and row.path[1] in MOVED_FLAGS:
+        return partial(_arguments, row)
+    by_value: Mapping[str, Advice] = {"interface": _interfaces, "flannel": _cni}
+    plain = f"use {format_path(row.key)} in a {row.kind}" if row.kind else "remove it"
+    return by_value.get(row.convert or row.read, plain)
+
+
+def _stack_advice(stack_key: str) -> Advice:
+    key, _, sign = stack_key.partition(": ")
+    if not sign:
+        return _stack_key(key)
+    on, off = _stack_key(f"{key}: true"), _stack_key(f"{key}: false")
+    return _switch(off, on) if sign == "!" else _switch(on, off)
+
+
+_STACK_KEYS: Mapping[Path, str] = {
+    row.path: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key
+}
+REPLACED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "replaced"}
+"""The fields that no patch may set."""
+REMOVED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "removed"}
+"""The fields that no patch may set, and that have no replacement."""
+CONFLICTING = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "conflicting"}
+"""The fields that Talos rejects unless a patch deletes the generated documents that they conflict with."""
+
+
+def hint_for(advice: Advice, entry: Entry) -> str:
+    """Return the hint for a field's value, or "" if that value is allowed."""
+    return advice if isinstance(advice, str) else advice(entry)
+
+
+def hint_for_older_contract(kind: str, entry: Entry) -> str:
+    """Return what to write instead of a document's key up to contract v1.13, or "" if no field corresponds to it."""
+    field = v1alpha1_field_of(kind, entry.path)
+    if field is None:
+        return ""
+    name, is_on = format_path(field), entry.text.lower() in TRUE_WORDS
+    if field in _STACK_KEYS:
+        return _stack_key(_STACK_KEYS[field])
+    if field[:2] in MACHINE_SECRET_PATHS or kind == "KubeFlannelCNIConfig":
+        return "remove it"
+    hints: Mapping[Path, str] = {
+        ("cluster", "acceptedCAs"): f"use {name}, with each certificate in base64 as crt",
+        ("cluster", "coreDNS", "disabled"): f"use {name}: {str(not is_on).lower()}",
+        ("cluster", "discovery", "enabled"): "use cluster.discovery.registries.service.endpoint",
+        ("cluster", "proxy", "disabled"): _stack_key(f"network.kubeProxy: {str(is_on).lower()}"),
+    }
+    return hints.get(field, f"use {name}")
+
 
 _KINDS = frozenset(move.kind for move in MOVED)
 _GENERATED_KINDS = {move.kind for move in FIELD_MAPPINGS} - OPTIONAL_KINDS | {"ResolverConfig"}
@@ -141,3 +272,90 @@ def _entries_at(node_patches: NodePatches, field: tuple[str, ...]) -> Iterator[t
         entry = part.document.root.get(*field)
         if entry is not None and not entry.is_empty and entry.get(PATCH) is None:
             yield part, entry
+
+
+# Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
+_CONFLICTING_KINDS = (
+    ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig"),
+    ("Layer2VIPConfig", "HCloudVIPConfig"),
+    ("BondConfig", "BridgeConfig", "DummyLinkConfig", "LinkConfig", "VLANConfig", "VRFConfig", "WireguardConfig"),
+)
+# Kinds and the v1alpha1 fields that they conflict with (V1Alpha1ConflictValidate in Talos's machinery).
+CONFLICTING_FIELDS = (
+    ("ResolverConfig", ("machine", "network", "nameservers")),
+    ("ResolverConfig", ("machine", "network", "searchDomains")),
+    ("ResolverConfig", ("machine", "network", "disableSearchDomain")),
+    ("TimeSyncConfig", ("machine", "time", "servers")),
+    ("TimeSyncConfig", ("machine", "time", "disabled")),
+    ("TimeSyncConfig", ("machine", "time", "bootTimeout")),
+    ("KubeSpanConfig", ("machine", "network", "kubespan")),
+)
+_VOLUMES = (
+    "UserVolumeConfig",
+    "ExistingVolumeConfig",
+    "RawVolumeConfig",
+    "SwapVolumeConfig",
+    "ExternalVolumeConfig",
+)
+_VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
+
+
+def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a document that appears twice in one file, or a named document that appears twice in one patch layer.
+
+    Documents in different layers are merged. A document that only deletes may precede one that sets the values.
+    The imported patches count as a layer of their own, because such a file may apply to only some of the nodes.
+    """
+    files: dict[tuple[str, str, str], PatchPart] = {}
+    levels: dict[tuple[str, bool, str, str], PatchPart] = {}
+    for part in node_patches.parts:
+        document = part.document
+        if not document.is_mapping or only_deletes(document):
+            continue
+        file_key = (part.patch.source, document.kind, document.name)
+        is_imported = is_imported_patch(node_patches.topology, part.patch.source)
+        level_key = (part.layer, is_imported, document.kind, document.name)
+        other = files.get(file_key) or (levels.get(level_key) if document.name else None)
+        # One chart file is split into several patches.
+        if other is not None and (other.patch is part.patch or other.patch.source != part.patch.source):
+            message = f"{document.title} is already defined in this layer, at {other.location}"
+            yield node_patches.finding(part, None, message, "merge the two documents")
+        files.setdefault(file_key, part)
+        levels.setdefault(level_key, part)
+
+
+def check_conflicting_kinds(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject two documents of different kinds that claim the same volume, link or address."""
+    for kinds in _CONFLICTING_KINDS:
+        first: dict[str, PatchPart] = {}
+        for part in node_patches.of_kind(*kinds):
+            other = first.setdefault(part.document.name, part)
+            if other.document.kind != part.document.kind:
+                message = f"{part.title} conflicts with {other.title} at {other.location}"
+                yield node_patches.finding(part, None, message, "remove or rename one of them")
+
+
+def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a document that is used together with the v1alpha1 field that it replaces."""
+    contract = node_patches.topology.versions.contract
+    for kind, path in CONFLICTING_FIELDS:
+        for part in node_patches.of_kind(kind):
+            for other, entry in node_patches.v1alpha1_fields(*path):
+                is_moved = uses_documents(contract) and (
+                    path in REPLACED or path in CONFLICTING
+                )  # see form-of-contract
+                if not entry.is_empty and not is_moved:
+                    message = f"{kind} conflicts with {format_path(path)} at {other.location_of(entry)}"
+                    finding = node_patches.finding(part, None, message, "set it in only one of them")
+                    location = replace(finding.location, document=other.document.qualified_name, path=entry.path)
+                    yield replace(finding, location=location)
+
+
+def check_volume_names(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a volume name that is not a valid partition label: 1 to 34 letters, digits and hyphens."""
+    for part in node_patches.of_kind(*_VOLUMES):
+        if not _VOLUME_NAME.fullmatch(part.document.name):
+            name = part.document.root.get("name")
+            shown = part.format_value(name) if name else "(empty)"
+            message = f"invalid {part.document.kind} name {shown}"
+            yield node_patches.finding(part, name, message, "use 1 to 34 letters, digits and hyphens")

@@ -1,23 +1,72 @@
-"""Check that volumes select the intended disks, and that whole-disk volumes select unused ones."""
+"""Check how a machine config selects disks: by which attributes, and whether it gets the intended ones."""
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Any
 
-from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.selectors import (
-    SYSTEM_DISK,
-    Disk,
-    evaluate_selector,
-    is_unique_selector,
-    mentions,
-    required_attributes,
-    surely_matches,
-)
+from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import children
+from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.disk_settings import EPHEMERAL_LIMIT_HINT
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machinery.cel.evaluate import evaluate
+from talos_stacks.machinery.cel.lexer import CelError, tokenize
+from talos_stacks.machinery.cel.parser import Expr, parse_selector
 from talos_stacks.machinery.checks.volumes import absolute_size
+from talos_stacks.machinery.values import get
 from talos_stacks.topology import Disk as DeclaredDisk
+
+SYSTEM_DISK = "system_disk"
+IDENTIFYING = ("serial", "wwid", "uuid", "bus_path")
+_NO_DISK = "\0"
+"""A serial number that no disk has."""
+_INEXACT = re.compile(r"\b(glob|matches|size)\s*\(")
+"""Tests that any number of disks may pass."""
+Disk = Mapping[str, Any]
+"""Disk attributes by name, including ``system_disk``. ``symlinks`` holds the known links, and there may be more."""
+
+
+def evaluate_selector(expression: str, disk: Disk) -> bool | None:
+    """Return whether a disk matches, or None if that is unknown."""
+    return evaluate(expression, disk=disk, system_disk=disk.get(SYSTEM_DISK))
+
+
+def surely_matches(expression: str, disk: Disk) -> bool:
+    """Return whether a disk certainly matches, or is the disk that the expression identifies."""
+    value, required = evaluate_selector(expression, disk), required_attributes(expression)
+    is_identified = any(
+        required.get(key) is not None and required.get(key) == disk.get(key) for key in (*IDENTIFYING, "symlinks")
+    )
+    return bool(value) or (value is None and is_identified)
+
+
+def is_unique_selector(expression: str) -> bool:
+    """Return whether the expression requires a specific serial number, ID, bus path or symlink."""
+    exact = _INEXACT.sub("unknown(", expression)
+    return evaluate_selector(exact, {**dict.fromkeys(IDENTIFYING, _NO_DISK), "symlinks": ()}) is False
+
+
+def mentions(expression: str, name: str) -> bool:
+    """Return whether an expression uses an identifier."""
+    try:
+        return ("name", name) in tokenize(expression)
+    except CelError:
+        return False
+
+
+def required_attributes(expression: str) -> Disk:
+    """Return the attributes that an expression compares with a string, which describe its intended disk."""
+    attributes: dict[str, Any] = {}
+    for node in parse_selector(expression).walk():
+        match node:
+            case Expr("call", "==", (Expr("field", name, (Expr("name", "disk"),)), Expr("literal", value=str(text)))):
+                attributes.setdefault(name, text)
+            case Expr("call", "in", (Expr("literal", value=str(text)), Expr("field", "symlinks"))):
+                attributes.setdefault("symlinks", (text,))
+    return attributes
+
 
 _KINDS = ("UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig", "VolumeConfig")
 _MATCH = ("provisioning", "diskSelector", "match")
@@ -167,3 +216,112 @@ def _attributes(disk: DeclaredDisk) -> Disk:
     exact = {key: value for key in keys if (value := getattr(disk, key)) and not set(value) & set("*?[")}
     links = {"symlinks": (disk.path,)} if disk.path else {}
     return {**exact, **links, **_TYPE_ATTRIBUTES.get(disk.type, {})}
+
+
+_DEVICES = ("machine", "disks", "*", "device")
+_DEVICE_NAME = r"/dev/[\w*?-]+"
+"""A name that the kernel assigns in the order in which it finds the disks."""
+_BY_NAME = re.compile(
+    rf"""dev_path\s*==\s*["']({_DEVICE_NAME})["']|["']({_DEVICE_NAME})["']\s*(?:==|,)\s*\w+\.dev_path"""
+)
+_BY_WWID = re.compile(r"""disk\.wwid\s*==\s*["']([^"']+)["']""")
+_WWID_LINK = re.compile(r"/dev/disk/by-id/(wwn-.+)")
+_UNSTABLE = "may refer to a different disk after a reboot"
+
+
+def check_disk_names(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a disk in machine.disks that is used, or named like /dev/sdb, and warn about such a name in a selector.
+
+    Talos resolves machine.disks at every boot, and mounts the partitions of whichever disk has that name then.
+    """
+    for title, path, device in final.all_at(*_DEVICES):
+        if re.fullmatch(_DEVICE_NAME, str(device)):
+            hint = "use that disk's link in /dev/disk/by-id, from `talosctl get disks -o yaml`; the data stays"
+            yield final.finding(f"{device} {_UNSTABLE}", hint, title=title, path=path, value=device)
+        for volume, _, match in _selectors(final):
+            if f'"{device}"' in match:
+                message = f"{device} is also the disk of {volume}, but machine.disks takes a whole disk"
+                yield final.finding(message, "use another disk", title=title, path=path, value=device)
+    for title, path, match in _selectors(final):
+        is_whole_disk = get(final.documents[title], "volumeType") == "disk"  # whole-disk-guess reports it
+        if not is_whole_disk and (found := _BY_NAME.search(match)):
+            message = f"the selector of {title} names {found[1] or found[2]}, which {_UNSTABLE}"
+            hint = "match by wwid or serial, as shown by talosctl get disks; an existing partition stays where it is"
+            yield replace(final.finding(message, hint, title=title, path=path), is_guess=True)
+
+
+def check_shared_disks(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+    """Reject a disk with the same WWID on two nodes: one lacks it, or they overwrite each other's data."""
+    yield from _check_declared_disks(finals)
+    owners: dict[str, FinalConfig] = {}
+    for final in finals:
+        declared = {disk.wwid for disk in final.node.other_disks}
+        for title, path, wwid in _wwids(final):
+            other = owners.setdefault(wwid, final)
+            if other is not final and wwid not in declared:
+                message = f"{wwid} is also the WWID of a disk on {other.node.name}"
+                hint = "give each node its own, with a patch in node/ or with a value in the node's data"
+                finding = final.finding(message, hint, title=title, path=path, value=wwid)
+                if not final.is_about_placeholder(finding):
+                    yield finding
+
+
+def _check_declared_disks(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+    """Compare the disks in the stack file. One that no config uses yet does no harm."""
+    owners: dict[str, FinalConfig] = {}
+    for final in finals:
+        node = final.node
+        for path, disk in node.declared_disks.items():
+            if disk.wwid and (other := owners.setdefault(disk.wwid, final)) is not final:
+                message = f"is also the WWID of a disk on {other.node.name}"
+                hint = f"use the WWID that talosctl get disks shows for {node.name}"
+                finding = Finding.at((*final.topology.place_of(node), *path), disk.wwid, message, hint)
+                is_used = disk.wwid in final.text and disk.wwid in other.text
+                yield replace(finding, location=replace(finding.location, nodes=(node.name,)), is_guess=not is_used)
+
+
+def _wwids(final: FinalConfig) -> Iterator[tuple[str, Path, str]]:
+    for title, path, device in final.all_at(*_DEVICES):
+        if link := _WWID_LINK.fullmatch(str(device)):
+            yield title, path, link[1]
+    for title, path, match in _selectors(final):
+        wwids = _BY_WWID.findall(match)
+        if len(wwids) == 1:  # alternatives may list the disks of all nodes
+            yield title, path, wwids[0]
+
+
+def _selectors(final: FinalConfig) -> Iterator[tuple[str, Path, str]]:
+    """Yield the CEL expressions that select the disks of volumes. The stack file alone selects the install disk."""
+    kinds = {document.kind for document in final.configuration.documents} - {"UnattendedInstallConfig"}
+    for title, path, match in final.all_at("provisioning", "*", "match", kinds=kinds):
+        yield title, path, str(match)
+
+
+_IN_FIELD = re.compile(r"^(.+/)$")
+_IN_EXPRESSION = re.compile(r"""\.bus_path\s*==\s*["']([^"']+/)["']""")
+_PATTERNS: dict[str | int, re.Pattern[str]] = {"busPath": _IN_FIELD, "match": _IN_EXPRESSION}
+
+
+def check_bus_paths(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about a bus path that ends in a slash, because it matches no disk and no link.
+
+    It is not an error, because an installed node runs with such an install disk.
+    """
+    for document in final.configuration.documents:
+        for path, bus_path in _paths_with_slash(document.values):
+            message = f"the bus path {bus_path} matches nothing, because Talos reports no trailing slash"
+            yield final.finding(
+                message, "remove the slash in the stack file or the patch", title=document.title, path=path
+            )
+
+
+@once_per_object
+def _paths_with_slash(values: object) -> Sequence[tuple[Path, str]]:
+    """Return the location and text of each bus path in a map or list that ends in a slash."""
+    found: list[tuple[Path, str]] = []
+    for key, value in children(values):
+        if isinstance(value, dict | list):
+            found += (((key, *path), bus_path) for path, bus_path in _paths_with_slash(value))
+        elif (pattern := _PATTERNS.get(key)) and (match := pattern.search(str(value))):
+            found.append(((key,), match[1]))
+    return found

@@ -11,10 +11,10 @@ from operator import methodcaller
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
-from talos_stacks.machineconfig.checks.talos_access_sections import ACCESS_SOURCE, AUDIT_RULE, AUDIT_SOURCE
+from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD
 from talos_stacks.machineconfig.impact import IMAGES, NO_KEXEC
 from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.talos_access import ACCESS_SOURCE, AUDIT_RULE, AUDIT_SOURCE
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.base_multidoc import default_pod_network

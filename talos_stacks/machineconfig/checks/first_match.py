@@ -1,4 +1,4 @@
-"""Check the lists in which the first matching entry wins. A patch appends to a list, so its entries come last."""
+"""Check the lists in which the first matching entry wins, and the API server's audit policy and anonymous access."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -6,9 +6,8 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from typing import Any
 
-from talos_stacks.findings import Finding, Path
-from talos_stacks.machineconfig.checks.audit_rules import covers, is_catch_all
-from talos_stacks.machineconfig.checks.links import routes_of
+from talos_stacks.findings import Finding, Path, did_you_mean
+from talos_stacks.machineconfig.checks.interfaces import routes_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import NetworkRule, RuleSet, Span
 from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, link_settings
@@ -17,6 +16,53 @@ from talos_stacks.machinery.go_formats import matches_glob
 from talos_stacks.machinery.releases.talos_features import has_alias_patterns
 from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.machinery.values import get
+
+SELECTORS = ("users", "userGroups", "verbs", "namespaces", "resources", "nonResourceURLs")
+"""The keys that narrow which requests a rule matches. One that is absent or empty matches all."""
+
+
+def is_catch_all(rule: Any) -> bool:
+    """Return whether a rule matches every request."""
+    return isinstance(rule, dict) and not any(map(rule.get, SELECTORS))
+
+
+def covers(earlier: Any, later: Any) -> bool:
+    """Return whether every request that ``later`` matches also matches ``earlier``."""
+    if not (isinstance(earlier, dict) and isinstance(later, dict)):
+        return False
+    return all(
+        not earlier.get(key) or (_items(later, key) and all(_has(earlier, key, item) for item in _items(later, key)))
+        for key in SELECTORS
+    )
+
+
+def _items(values: Any, key: str) -> list[Any]:
+    items = get(values, key)
+    return items if isinstance(items, list) else []
+
+
+def _has(rule: Any, key: str, item: Any) -> bool:
+    if key == "resources":
+        names = _items(item, "resources") or ["*"]
+        return all(any(_has_resource(group, item, str(name)) for group in _items(rule, key)) for name in names)
+    if key == "nonResourceURLs":
+        return any(
+            url == item or (url[-1:] == "*" and str(item).startswith(url[:-1])) for url in map(str, _items(rule, key))
+        )
+    return item in _items(rule, key)
+
+
+def _has_resource(earlier: Any, later: Any, name: str) -> bool:
+    """Return whether an entry of ``resources`` matches one resource of another entry."""
+    if (get(earlier, "group") or "") != (get(later, "group") or ""):
+        return False
+    objects, wanted = _items(earlier, "resourceNames"), _items(later, "resourceNames")
+    if objects and not (wanted and all(item in objects for item in wanted)):
+        return False
+    resource, _, subresource = name.partition("/")
+    patterns = ("*", name, f"{resource}/*", *((f"*/{subresource}",) if subresource else ()))
+    return any(pattern in patterns for pattern in _items(earlier, "resources") or ["*"])
+
 
 _Item = tuple[str, Path, Any]
 """The document, path and value of an entry."""
@@ -252,3 +298,34 @@ def _endpoint_filters(final: FinalConfig) -> Iterator[Finding]:
 
 def _includes_again(subnet: str, exclusion: str) -> bool:
     return exclusion.startswith("!") and _contains(subnet, exclusion[1:])
+
+
+_AUTHENTICATION = "KubeAuthenticationConfig"
+_POLICY = ("cluster", "apiServer", "auditPolicy")
+_OMISSIONS = ("omitStages", "omitManagedFields")
+_POLICY_KEYS = (
+    ((), ("apiVersion", "kind", "metadata", "rules", *_OMISSIONS)),
+    (("rules", "*"), ("level", *SELECTORS, *_OMISSIONS)),
+    (("rules", "*", "resources", "*"), ("group", "resources", "resourceNames")),
+)
+"""The keys of each map in an audit policy, which Talos decodes strictly."""
+
+
+def check_audit_policy(final: FinalConfig) -> Iterator[Finding]:
+    """Reject an unknown key in the audit policy, because Talos then starts no control plane pod."""
+    for steps, keys in _POLICY_KEYS if final.node.is_controlplane else ():
+        for title, path, values in final.all_at(*_POLICY, *steps):
+            for key in (key for key in values if key not in keys) if isinstance(values, dict) else ():
+                message = f"Talos cannot read the audit policy, so no control plane pod starts: unknown key {key}"
+                yield final.finding(
+                    message, f"fix the name{did_you_mean(str(key), keys)}", title=title, path=(*path, key)
+                )
+
+
+def check_anonymous_access(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a KubeAuthenticationConfig without anonymous, because it allows anonymous requests everywhere."""
+    for document in final.configuration.of_kind(_AUTHENTICATION):
+        if "anonymous" not in (document.values.get("configuration") or {}):
+            message = "does not set anonymous, so the API server accepts anonymous requests on all paths"
+            hint = "add anonymous: {enabled: true, conditions: [{path: /livez}, {path: /readyz}, {path: /healthz}]}"
+            yield final.finding(message, hint, title=document.title, path=("configuration",))

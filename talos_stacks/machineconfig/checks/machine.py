@@ -7,8 +7,7 @@ from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
-from talos_stacks.machineconfig.deletes import PATCH
-from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.documents import PATCH, Entry
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.templates.context import NodeFacts

@@ -8,14 +8,12 @@ from typing import Any
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.built_in import patch_id
-from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form, Setting
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
+from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD, has_wide_waiver
 from talos_stacks.machineconfig.contracts.parts import part_of
-from talos_stacks.machineconfig.deletes import deletes_document
-from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.documents import Entry, deletes_document
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path

@@ -1,8 +1,8 @@
-"""Check that a node gets its addresses and VIP only from the stack file."""
+"""Check that a node gets its addresses, VIP and other network settings from the stack file."""
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.interfaces import (
     address_entries,
     interface_entries,
@@ -12,9 +12,14 @@ from talos_stacks.machineconfig.checks.interfaces import (
     vlan_id_of,
 )
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.deletes import PATCH
-from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.documents import PATCH, Entry
+from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.templates.context import NodeFacts
+from talos_stacks.machineconfig.version_changes.conditions import SEARCH_DOMAINS
+from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
+from talos_stacks.machinery.releases.talos_features import applies_dhcp_search_domains, keeps_empty_search_domains
+from talos_stacks.machinery.yaml.load import SequenceNode
 
 TRUE_WORDS = ("true", "yes", "on")
 
@@ -132,3 +137,45 @@ def _vips(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, str]]:
         address, link_entry = part.document.root.get("name"), part.document.root.get("link")
         if address is not None:
             yield part, address, f"{link_entry.text if link_entry else 'a link'} in {part.document.kind}"
+
+
+def check_custom_links(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a node with customLinks whose patches lack the stack file's interface, gateway or VIP.
+
+    Only a node with a static address needs the gateway.
+    """
+    node, facts = final.node, NodeFacts(final.topology, final.node)
+    if not node.custom_links:
+        return
+    links = list(link_settings(final.configuration))
+    static = {address.version for link in links for address in link.addresses if address.ip in node.addresses}
+    gateways = [gateway for gateway in facts.gateways if gateway.version in static]
+    interface = node.interface or final.topology.network.interface
+    for label, variable, expected, actual in (
+        ("interface", "link_name", [interface] if interface else [], [link.name for link in links]),
+        ("gateway", "gateway", gateways, [gateway for link in links for gateway in link.gateways]),
+        ("VIP", "vip", facts.vips, [link.vip for link in links]),
+    ):
+        for value in map(str, expected):
+            if value not in actual:
+                message = f"the node has customLinks, but no patch configures the {label} {value}"
+                hint = f"use {{{{ facts.{variable} | flow }}}} in the patch for its links, or remove customLinks"
+                yield final.finding(message, hint, value=value)
+
+
+def check_empty_search_domains(node_patches: NodePatches) -> Iterator[Finding]:
+    """Warn about an empty list of search domains that Talos drops, so that it does not clear those from DHCP."""
+    talos = node_patches.topology.talos_of(node_patches.node)
+    release = keeps_empty_search_domains.release
+    for part, entry in node_patches.fields(*SEARCH_DOMAINS):
+        if not isinstance(entry.node, SequenceNode) or entry.items:
+            continue
+        if part.document.is_main:
+            hint = f"to clear the search domains from DHCP, use `{NO_SEARCH_DOMAINS}`, which works from Talos {release}"
+            if "resolver-document" in node_patches.topology.versions.without_defaults:
+                hint += ", and remove resolver-document from versions.withoutDefaults"
+            message = f"{format_path(SEARCH_DOMAINS)}: an empty list has no effect, because Talos drops it"
+            yield node_patches.finding(part, entry, message, hint)
+        elif applies_dhcp_search_domains(talos) and not keeps_empty_search_domains(talos):
+            message = f"{format_path(entry.path)}: an empty list has no effect, because Talos {talos} drops it"
+            yield node_patches.finding(part, entry, message, f"use Talos {release} or newer")

@@ -1,4 +1,4 @@
-"""Check that patches neither set nor delete machine secrets, and contain no plaintext secrets."""
+"""Check the machine secrets and encryption keys of a config, and that no secret ends up in plaintext."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -6,19 +6,22 @@ from functools import lru_cache
 
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
+from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.documents import Entry, parse
-from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig, sizing_bundle
 from talos_stacks.machineconfig.layers import MANIFESTS
-from talos_stacks.machineconfig.paths import MAIN, format_config_path
-from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
-from talos_stacks.machineconfig.secret_detection import (
+from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
+from talos_stacks.machineconfig.placeholder import with_all_markers
+from talos_stacks.machineconfig.redaction import (
+    MACHINE_SECRET_PATHS,
     find_plaintext_secrets,
     leftover_markers,
     plaintext_secret_objects,
 )
-from talos_stacks.machinery.encryption import ENCRYPTION_KIND
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, provider_names
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, document_paths_of
 from talos_stacks.machinery.releases.talos_features import uses_documents
+from talos_stacks.topology import tpm_error
 
 IN_PLAINTEXT, MARKER = "secret-in-clear", "secret-marker"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
@@ -113,3 +116,67 @@ def _json_patch_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Ite
                     yield part, item
                 elif parts == path[: len(parts)] and value is not None and pointer.path[-1] == "path":
                     yield part, value
+
+
+_KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
+_V1ALPHA1_VOLUMES = ("machine", "systemDiskEncryption", "*")
+_TPM_KEYS = ("keys", "*", "tpm")
+_SECRETBOX_KEY = ("cluster", "secretboxEncryptionSecret")
+
+
+def check_tpm_keys(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a TPM-sealed encryption key on a node that has no TPM or does not boot a Secure Boot image."""
+    if problem := tpm_error(final.topology, final.node):
+        for title, path, _ in (
+            *final.all_at(*_V1ALPHA1_VOLUMES, *_TPM_KEYS),
+            *final.all_at("encryption", *_TPM_KEYS, kinds=_KINDS),
+        ):
+            yield final.finding(*problem, title=title, path=path)
+
+
+def check_kms_only(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when only a KMS unlocks STATE, because the network settings of the machine config are on that partition."""
+    in_documents = final.all_at("encryption", "keys", kinds=("VolumeConfig",))
+    for title, path, keys in (
+        *final.all_at("machine", "systemDiskEncryption", "state", "keys"),
+        *(match for match in in_documents if match[0] == "VolumeConfig/STATE"),
+    ):
+        if keys and all(key.get("kms") for key in keys):
+            message = (
+                "only a KMS unlocks STATE, so each boot must reach the KMS without the machine config's bonds, VLANs,"
+                " addresses, name servers, proxy and CAs"
+            )
+            hint = (
+                "add a tpm or nodeID key, or waive this check if DHCP, the platform or kernel arguments provide that"
+                " network and the KMS has a certificate from a public CA (docs/how-to/secrets.md#encrypt-disks)"
+            )
+            yield final.finding(message, hint, title=title, path=path)
+
+
+def check_kubeadm_encryption(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when Secrets are encrypted with a key that the remaining kubeadm API servers may not have."""
+    is_stack_key = final.find(*_SECRETBOX_KEY) == sizing_bundle().secretbox_encryption_secret
+    if final.topology.kubeadm and is_stack_key and provider_names(final.configuration)[0] != IDENTITY:
+        message = "encrypts Secrets in etcd, and the kubeadm API servers can read them only if they have the same key"
+        mode = final.topology.versions.plain
+        hint = f"set `apiServer: {{ encryption: {mode} }}` in the stack file until you remove the `kubeadm` section"
+        yield final.finding(message, hint, path=_SECRETBOX_KEY)
+
+
+def check_public_images(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a secret in the image of a Kubernetes component.
+
+    The findings have no check id, so that they cannot be waived. A pull request may change the waivers.
+    """
+    for component, image in kubernetes_images(final.text).items():
+        if (shown := with_all_markers(image)) == image:
+            continue
+        paths = (path for path, value in leaves(final.documents) if path[-1] == "image" and image in str(value))
+        title, *keys = next(paths, ("",))
+        finding = final.finding(
+            f"the image of {component} contains a secret ({shown}), but previews and the state show images",
+            "write the image without secret(), and put a registry's password into its auth settings",
+            title=str(title),
+            path=tuple(keys),
+        )
+        yield replace(finding, is_secret_image=True)

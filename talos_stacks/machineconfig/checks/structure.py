@@ -1,17 +1,18 @@
-"""Check document kinds, keys and value types against the Talos release that the node runs."""
+"""Check that a patch is YAML that Talos can read, with the kinds, keys and value types of the node's release."""
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
+from copy import copy
 from dataclasses import replace
 from functools import lru_cache
 
-from talos_stacks.findings import Finding, Path, format_path, nearest
-from talos_stacks.machineconfig.checks.collisions import CONFLICTING_FIELDS
-from talos_stacks.machineconfig.checks.contract_format import fields_replaced_by
+from talos_stacks.findings import Finding, Location, Path, format_path, nearest
+from talos_stacks.machineconfig.checks.contract_format import CONFLICTING_FIELDS, fields_replaced_by
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.checks.typed import struct_of, typed_entries, without_deletions, without_directives
-from talos_stacks.machineconfig.deletes import DELETE, PATCH
-from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.documents import DELETE, PATCH, Entry, PatchDocument, parse
+from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.link_settings import INTERFACES
+from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.decode import DecodeState, decode
@@ -21,8 +22,193 @@ from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.patches import read_patch
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
-from talos_stacks.machinery.structure import DOCUMENTS, AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
+from talos_stacks.machinery.releases.talos_features import uses_hostname_document
+from talos_stacks.machinery.structure import (
+    DOCUMENTS,
+    V1ALPHA1,
+    AnyMap,
+    Field,
+    ListOf,
+    MapOf,
+    Release,
+    Scalar,
+    Struct,
+    Type,
+)
+from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode
 from talos_stacks.topology.hints import SCHEMATIC_HINT
+
+_FRAGMENT_HINT = "write it as a strategic merge patch, such as machine: {install: {disk: /dev/vda}}"
+_TEMPLATE = re.compile(r"\{\{[-+]?\s*(?:(?:secret|include)\s*\(|(?:node|cluster|facts)\.)|\{%[-+]?\s*(?:if|for|set)\b")
+"""Matches template syntax: a secret or include call, a known variable, or a statement."""
+
+
+def check_template_suffix(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject template syntax in a file whose name does not end in .j2, because such a file is not rendered."""
+    charts = f"{MANIFESTS}/{node_patches.topology.name}/"  # rendered charts may contain other template languages
+    for patch in node_patches.patches:
+        if patch.source.endswith(".j2") or patch.source.startswith(charts):
+            continue
+        for line, text in enumerate(patch.text.split("\n"), 1):
+            if _TEMPLATE.search(text) and not text.lstrip().startswith("#"):
+                name = patch.source.rpartition("/")[2]
+                message = "contains template syntax, but only .j2 files are rendered"
+                yield Finding(_location(node_patches, patch, line), message, f"rename it to {name}.j2")
+                break
+
+
+def check_yaml_syntax(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a patch that is not valid YAML."""
+    for patch in node_patches.patches:
+        try:
+            parse(patch.text)
+        except ConfigError as error:
+            (problem,) = error.problems
+            message = f"is not valid YAML: {problem.message}"
+            yield Finding(_location(node_patches, patch, problem.line), message, "fix the syntax")
+
+
+def check_duplicate_keys(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a map that has the same key twice, as Talos does."""
+    for part in node_patches.parts:
+        for entry, first in part.document.duplicate_keys:
+            line = part.patch.line(first)
+            message = f"duplicate key {format_path(entry.path)}, first set on line {line}"
+            yield node_patches.finding(part, entry, message, "remove one of them")
+
+
+def check_mapping(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a patch that has no document, or a document that is neither a mapping nor a JSON patch."""
+    for patch in node_patches.patches:
+        if is_empty(patch.text):
+            hint = "remove the null; an empty patch is skipped"
+            yield Finding(_location(node_patches, patch, None), "contains only null", hint)
+    for part in node_patches.parts:
+        if not part.document.is_mapping and not _is_json_patch(part):
+            yield node_patches.finding(part, None, "is not a mapping", _FRAGMENT_HINT)
+
+
+def check_json_patch(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a JSON patch from contract v1.12 on, because Talos cannot apply one to a multi-document config."""
+    contract = node_patches.topology.versions.contract
+    for part in node_patches.parts:
+        if _is_json_patch(part) and uses_hostname_document(contract):
+            message = (
+                f"is a JSON patch, which Talos cannot apply to the multi-document configs of contract"
+                f" {uses_hostname_document.contract} and later (using {contract})"
+            )
+            yield node_patches.finding(part, None, message, _FRAGMENT_HINT)
+
+
+def check_kind_and_version(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a document that has only one of kind and apiVersion."""
+    for part in node_patches.all_parts:
+        kind, version = part.document.root.get("kind"), part.document.root.get("apiVersion")
+        if kind is not None and version is None:
+            message = f"{part.title} has no apiVersion"
+            yield node_patches.finding(part, kind, message, "add apiVersion: v1alpha1")
+        elif part.document.lacks_kind:
+            hint = "add the document's kind"
+            if part.document.root.get("machine") or part.document.root.get("cluster"):
+                hint = "remove apiVersion, which a patch of machine or cluster does not have"
+            yield node_patches.finding(part, version, "has an apiVersion but no kind", hint)
+
+
+@lru_cache(maxsize=8192)
+def is_empty(text: str) -> bool:
+    """Return whether a text is valid YAML with no document in it."""
+    try:
+        return not parse(text)
+    except ConfigError:
+        return False
+
+
+def _location(node_patches: NodePatches, patch: Patch, line: int | None) -> Location:
+    return Location(patch.file, patch.line(line), nodes=(node_patches.node.name,))
+
+
+def _is_json_patch(part: PatchPart) -> bool:
+    items = part.document.root.items
+    return bool(items) and all(item.get("op") is not None and item.get("path") is not None for item in items)
+
+
+def struct_of(document: PatchDocument) -> Struct | None:
+    """Return a document's schema, or None if it is not a mapping or its kind is unknown."""
+    if not document.is_mapping:
+        return None
+    return V1ALPHA1 if document.is_main else DOCUMENTS.get(document.kind)
+
+
+def typed_entries(document: PatchDocument) -> Iterator[tuple[Entry, Type, Field | None]]:
+    """Yield every value that has a Talos type, with that type and its field, in document order."""
+    struct = struct_of(document)
+    if struct is not None:
+        yield from _walk(document.root, struct, None)
+
+
+def _walk(entry: Entry, kind: Type, field: Field | None) -> Iterator[tuple[Entry, Type, Field | None]]:
+    yield entry, kind, field
+    for child in entry.children:
+        child_type, child_field = _child_type(kind, child, field)
+        if child_type is not None:
+            yield from _walk(child, child_type, child_field)
+
+
+def _child_type(kind: Type, child: Entry, field: Field | None) -> tuple[Type | None, Field | None]:
+    key = child.path[-1]
+    if isinstance(kind, Struct):
+        member = kind.by_name.get(str(key))
+        return (member.type, member) if member else (None, None)
+    if isinstance(kind, ListOf) and isinstance(key, int):
+        return kind.item, field
+    if isinstance(kind, MapOf) and isinstance(key, str) and key != PATCH:
+        return kind.item, field
+    if isinstance(kind, AnyMap):
+        return kind, field
+    # An argument may have a list of values.
+    return (kind, field) if isinstance(kind, Scalar) and isinstance(key, int) else (None, None)
+
+
+def without_deletions(node: Node) -> Node | None:
+    """Return a node without its deletions and any collections they leave empty, or None if nothing remains."""
+    if isinstance(node, MappingNode):
+        # The patch-word check reports a map that has only a $patch key with another value.
+        if any(_is_delete(key, value) for key, value in node.value) or _keys(node) == [PATCH]:
+            return None
+        pairs = [(key, child) for key, value in node.value if (child := without_deletions(value)) is not None]
+        return _copy(node, pairs)
+    if isinstance(node, SequenceNode):
+        return _copy(node, [child for item in node.value if (child := without_deletions(item)) is not None])
+    return node
+
+
+def without_directives(node: Node) -> Node:
+    """Return a node without its ``$patch`` keys. A map that had no other keys becomes null."""
+    if isinstance(node, MappingNode):
+        pairs = [(key, without_directives(value)) for key, value in node.value if getattr(key, "value", "") != PATCH]
+        return _copy(node, pairs) or ScalarNode(PLAIN, "null", node.start_mark, node.end_mark)
+    if isinstance(node, SequenceNode):
+        return _copy(node, [without_directives(item) for item in node.value]) or node
+    return node
+
+
+def _copy(node: Node, children: Sequence[object]) -> Node | None:
+    if len(children) == len(node.value) and all(new is old for new, old in zip(children, node.value, strict=True)):
+        return node
+    if node.value and not children:
+        return None
+    result = copy(node)
+    result.value = list(children)
+    return result
+
+
+def _keys(node: MappingNode) -> list[str]:
+    return [key.value for key, _ in node.value if isinstance(key, ScalarNode)]
+
+
+def _is_delete(key: Node, value: Node) -> bool:
+    return isinstance(key, ScalarNode) and isinstance(value, ScalarNode) and (key.value, value.value) == (PATCH, DELETE)
+
 
 _SCHEMATIC_PATHS = (("customization",), ("overlay",), ("schematic",))
 _KIND_SUFFIX = "Config"
@@ -157,7 +343,7 @@ def _nearest_kind(name: str) -> str:
 def _nesting_hint(part: PatchPart, path: Path) -> str:
     """Suggest nesting a top-level key under machine or cluster, if it belongs there."""
     top = struct_of(part.document) if part.document.is_main and len(path) == 1 else None
-    sections = [root.name for root in (top.fields if top else ()) if path[0] in _keys(root.type)]
+    sections = [root.name for root in (top.fields if top else ()) if path[0] in _field_names(root.type)]
     return f"move it under {' or '.join(f'{section}:' for section in sections)}" if sections else ""
 
 
@@ -169,9 +355,9 @@ def _spelling_hint(kind: Type | None, path: Path) -> str:
             kind = next((field.type for field in kind.fields if field.name == part), None)
         elif isinstance(kind, ListOf | MapOf):
             kind = kind.item
-    suggestion = nearest(str(name), [key for key in _keys(kind) if key != name])
+    suggestion = nearest(str(name), [key for key in _field_names(kind) if key != name])
     return f'did you mean "{suggestion}"?' if suggestion else ""
 
 
-def _keys(kind: Type | None) -> list[str]:
+def _field_names(kind: Type | None) -> list[str]:
     return [field.name for field in kind.fields] if isinstance(kind, Struct) else []

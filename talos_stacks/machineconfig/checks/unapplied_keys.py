@@ -7,9 +7,8 @@ from itertools import pairwise, takewhile
 
 from talos_stacks.findings import Finding, Location, Path, join_names
 from talos_stacks.machineconfig.built_in import built_in_patches, patch_id
-from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD, without_indexes
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, UNAPPLIED_CHECKS, Form, Setting
-from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD, is_waived, without_indexes
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.model import project_path

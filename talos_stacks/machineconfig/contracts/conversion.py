@@ -3,37 +3,225 @@
 Covers Talos 1.10 to 1.14. ``MOVED_FIELDS`` says where each field goes, and names its conversion here.
 """
 
+import base64
+import binascii
 import hashlib
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
+from ipaddress import ip_interface
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.contracts.link_conversion import convert_interface
-from talos_stacks.machineconfig.contracts.moves import (
-    Converter,
-    NotMechanicalError,
-    Put,
-    as_list,
-    as_map,
-    as_public,
-    as_text,
-    copies,
-    decode_pem,
-    deletion,
-    is_true,
-    key_pair,
-)
-from talos_stacks.machineconfig.deletes import PATCH
-from talos_stacks.machineconfig.disk_settings import install_expression
+from talos_stacks.machineconfig.disk_settings import cel_comparison, install_expression
+from talos_stacks.machineconfig.documents import PATCH
+from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.paths import all_at
+from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
 from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
+from talos_stacks.topology.link import vlan_name
+
+
+@dataclass(frozen=True)
+class Put:
+    """A value for a document. An empty ``key`` stands for the document itself, and ``value`` for its keys."""
+
+    kind: str
+    key: Path
+    value: Any
+    name: str = ""
+    below: Path | None = None
+    """Where the value is within the converted field, if it is copied unchanged."""
+
+    @property
+    def title(self) -> str:
+        """The document's title, such as ``LinkConfig/eth0``."""
+        return f"{self.kind}/{self.name}" if self.name else self.kind
+
+
+class NotMechanicalError(Exception):
+    """A value has no equivalent that could be written without a decision."""
+
+
+Converter = Callable[[Any, Path], Iterable[Put]]
+"""Converts the value at a path. It yields nothing for a value that needs no document."""
+
+
+def deletion(kind: str, name: str = "") -> Put:
+    """Return the deletion of a document."""
+    return Put(kind, (PATCH,), "delete", name)
+
+
+def copies(kind: str, values: Any, keys: str, *, name: str = "", skip: str = "", below: Path = ()) -> list[Put]:
+    """Copy a map's values to a document. "old=new.path" in ``keys`` marks a key with a different name.
+
+    Raises NotMechanicalError for a key that is in neither ``keys`` nor ``skip``, such as ``$patch``.
+    """
+    targets = {old: new or old for old, _, new in (key.partition("=") for key in keys.split())}
+    return [
+        Put(kind, tuple(targets[key].split(".")), value, name, (*below, key))
+        for key, value in as_map(values, " ".join([*targets, skip])).items()
+        if key in targets and value is not None
+    ]
+
+
+def as_map(value: Any, keys: str) -> Mapping[str, Any]:
+    """Return a map that has no other keys than ``keys``. Raises NotMechanicalError."""
+    if value is None:
+        return {}
+    if not isinstance(value, Mapping) or not value.keys() <= set(keys.split()):
+        raise NotMechanicalError
+    return value
+
+
+def as_list(value: Any) -> list[Any]:
+    """Return a list without directives. Raises NotMechanicalError."""
+    if not isinstance(value or [], list) or any(isinstance(item, Mapping) and PATCH in item for item in value or ()):
+        raise NotMechanicalError
+    return list(value or ())
+
+
+def as_text(value: Any) -> str:
+    """Return a scalar as text. Raises NotMechanicalError."""
+    if isinstance(value, Mapping | list) or value is None:
+        raise NotMechanicalError
+    return str(value)
+
+
+def as_public(value: Any) -> Any:
+    """Return a value without secrets, for a key that takes only a certain format. Raises NotMechanicalError."""
+    if has_placeholder(str(value)):
+        raise NotMechanicalError
+    return value
+
+
+def is_true(value: Any) -> bool:
+    """Read a boolean in any spelling that Talos accepts. Raises NotMechanicalError."""
+    word = "false" if value is None else str(value).lower()
+    if word not in ("true", "yes", "y", "on", "false", "no", "n", "off"):
+        raise NotMechanicalError
+    return word in ("true", "yes", "y", "on")
+
+
+def decode_pem(value: Any) -> str:
+    """Return the PEM text that a v1alpha1 field has in base64. Raises NotMechanicalError."""
+    try:
+        return base64.b64decode(as_text(value), validate=True).decode()
+    except (binascii.Error, ValueError):
+        raise NotMechanicalError from None
+
+
+def key_pair(value: Any) -> dict[str, str]:
+    """Return a certificate and its key as a document has them. Raises NotMechanicalError."""
+    pair = as_map(value, "crt key")
+    return {new: decode_pem(pair[old]) for old, new in (("crt", "cert"), ("key", "key")) if pair.get(old)}
+
+
+ALIAS_KIND = "LinkAliasConfig"
+DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0")
+_COMMON = "addresses cidr routes mtu dhcp dhcpOptions vip"
+_BOND = """interfaces=links mode=bondMode miimon updelay downdelay useCarrier xmitHashPolicy arpInterval arpValidate
+    arpAllTargets lacpRate failOverMac adSelect adActorSysPrio adUserPortKey primaryReselect resendIgmp=resendIGMP
+    minLinks lpInterval packetsPerSlave numPeerNotif tlbDynamicLb=tlbLogicalLb allSlavesActive
+    peerNotifyDelay=peerNotifDelay"""
+_ATTRIBUTES = {
+    "hardwareAddr": "mac(link.hardware_addr)",
+    "permanentAddr": "mac(link.permanent_addr)",
+    "busPath": "link.bus_path",
+    "driver": "link.driver",
+    "pciID": "link.pciid",
+}
+
+
+def convert_interface(value: Any, _: Path) -> Iterator[Put]:
+    """Yield the documents for one interface, with its ports, VLANs, DHCP client and VIP."""
+    device = as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
+    as_public({key: item for key, item in device.items() if key != "wireguard"})
+    if "deviceSelector" in device:
+        alias = _alias(device["deviceSelector"])
+        yield alias
+    name = alias.name if "deviceSelector" in device else as_text(device.get("interface"))
+    kind = next((kind for key, kind in KIND_BY_INTERFACE_KEY.items() if device.get(key)), "LinkConfig")
+    yield Put(kind, (), {}, name)
+    if bond := device.get("bond"):
+        yield from _bond(bond, name)
+    if bridge := device.get("bridge"):
+        yield from copies(kind, bridge, "interfaces=links stp", name=name, below=("bridge",))
+    if wireguard := device.get("wireguard"):
+        yield from copies(kind, wireguard, "privateKey listenPort firewallMark peers", name=name, below=("wireguard",))
+    yield from _settings(device, kind, name)
+    for entry in as_list(device.get("vlans")):
+        vlan = as_map(entry, f"vlanId {_COMMON}")
+        if not (number := as_text(vlan.get("vlanId"))).isdecimal():
+            raise NotMechanicalError
+        own_name = vlan_name(name, int(number))
+        yield Put("VLANConfig", (), {"parent": name, "vlanID": int(number)}, own_name)
+        yield from _settings(vlan, "VLANConfig", own_name)
+
+
+def is_unique_selector(selector: Any) -> bool:
+    """Return whether a device selector matches at most one link. An alias names only one."""
+    values = (selector.get(key) for key in ("hardwareAddr", "permanentAddr", "busPath"))
+    return isinstance(selector, Mapping) and any(isinstance(value, str) and "*" not in value for value in values)
+
+
+def _alias(value: Any) -> Put:
+    selector = as_map(value, f"physical {' '.join(_ATTRIBUTES)}")
+    if not is_true(selector.get("physical", True)):  # an alias matches only physical links
+        raise NotMechanicalError
+    texts = {key: as_text(selector[key]) for key in _ATTRIBUTES if selector.get(key)}
+    terms = [
+        cel_comparison("", text.lower() if key.endswith("Addr") else text).replace("disk.", _ATTRIBUTES[key], 1)
+        for key, text in texts.items()
+    ]
+    match = " && ".join(terms) or "true"
+    return Put(ALIAS_KIND, ("selector", "match"), match, f"port-{hashlib.sha256(match.encode()).hexdigest()[:4]}")
+
+
+def _bond(bond: Any, name: str) -> Iterator[Put]:
+    yield from copies("BondConfig", bond, _BOND, name=name, skip="deviceSelectors", below=("bond",))
+    if aliases := [_alias(selector) for selector in as_list(bond.get("deviceSelectors"))]:
+        yield from aliases
+        yield Put("BondConfig", ("links",), [alias.name for alias in aliases], name)
+
+
+def _settings(link: Mapping[str, Any], kind: str, name: str) -> Iterator[Put]:
+    if link.get("mtu"):
+        yield Put(kind, ("mtu",), link["mtu"], name)
+    if addresses := [*as_list(link.get("addresses")), *filter(None, [link.get("cidr")])]:
+        yield Put(kind, ("addresses",), [{"address": _prefix(address)} for address in addresses], name)
+    if routes := as_list(link.get("routes")):
+        yield Put(kind, ("routes",), [*map(_route, routes)], name)
+    if is_true(link.get("dhcp")):
+        options = as_map(link.get("dhcpOptions"), "routeMetric ipv4 ipv6")
+        metric = {"routeMetric": options["routeMetric"]} if options.get("routeMetric") else {}
+        for version, default in (("4", True), ("6", False)):
+            if is_true(options.get(f"ipv{version}", default)):
+                # The documents send the MAC address as a client identifier by default, and the field sends none.
+                yield Put(f"DHCPv{version}Config", (), {"clientIdentifier": "none", **metric}, name)
+    if link.get("vip"):
+        yield Put("Layer2VIPConfig", ("link",), name, as_text(as_map(link["vip"], "ip").get("ip")))
+
+
+def _route(value: Any) -> dict[str, Any]:
+    route = {key: item for key, item in as_map(value, "network gateway source metric mtu").items() if item}
+    network = route.pop("network", "")
+    is_default = not network or (network in DEFAULT_DESTINATIONS and "gateway" in route)
+    return route if is_default else {"destination": _prefix(network), **route}
+
+
+def _prefix(value: Any) -> str:
+    """Return an address with its prefix length, which only the field may omit."""
+    try:
+        return ip_interface(as_text(value)).with_prefixlen
+    except ValueError:  # a template's expression
+        return as_text(value)
+
 
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 HOSTNAME = ("machine", "network", "hostname")

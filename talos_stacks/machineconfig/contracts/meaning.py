@@ -9,8 +9,11 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.contracts.arguments import jwt_authenticators, normalize_masks
 from talos_stacks.machineconfig.contracts.conversion import (
+    ALIAS_KIND,
     CONTROL_PLANE_ROLE,
+    DEFAULT_DESTINATIONS,
     HOSTNAME,
     Move,
     convert,
@@ -18,12 +21,9 @@ from talos_stacks.machineconfig.contracts.conversion import (
     put_into,
     without_sources,
 )
-from talos_stacks.machineconfig.contracts.link_conversion import ALIAS_KIND, DEFAULT_DESTINATIONS
-from talos_stacks.machineconfig.contracts.node_masks import normalize_masks
-from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
+from talos_stacks.machineconfig.documents import PATCH
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
-from talos_stacks.machineconfig.oidc import jwt_authenticators
 from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machinery.base_multidoc import AUDIT_POLICY, default_pod_network
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS

@@ -1,4 +1,4 @@
-"""Rewrite the text of one patch for a newer contract."""
+"""Rewrite the text of one patch for a newer contract, with the comments and the layout that its fields had."""
 
 import re
 from collections.abc import Collection, Mapping
@@ -6,23 +6,147 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.contracts.both_forms import as_template
-from talos_stacks.machineconfig.contracts.conversion import Move, convert, put_into
+from talos_stacks.machineconfig.contracts.conversion import Move, Put, convert, put_into
 from talos_stacks.machineconfig.contracts.manual import ManualStep, is_rejected, manual_steps
 from talos_stacks.machineconfig.contracts.parts import part_of
-from talos_stacks.machineconfig.contracts.writing import write_documents
-from talos_stacks.machineconfig.deletes import PATCH
+from talos_stacks.machineconfig.documents import PATCH
+from talos_stacks.machineconfig.paths import leaves, value_at
 from talos_stacks.machineconfig.render import has_content
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.documents import V1ALPHA1_KIND
 from talos_stacks.machinery.releases.talos_features import uses_hostname_document
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
-from talos_stacks.machinery.yaml.editing import Comments, comments_of, dump_commented, remove_value
+from talos_stacks.machinery.yaml.editing import Comments, comments_of, dump_commented, excerpt_of, remove_value
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode, ScalarNode, scalar_value
 from talos_stacks.machinery.yaml.spans import line_end, read_spans
+
+_NOTE = "{# `talos-stacks raise-contract` removes the second form once no stack needs it. #}\n"
+_START = re.compile(re.escape(_NOTE) + r"\{% if cluster\.versions\.contract\.minor >= (\d+) %\}\n")
+_ELSE, _END = "{% else %}\n", "{% endif %}\n"
+_BLOCK_TAG = re.compile(r"\{%[-+]?\s*(if|for|elif|else|endif|endfor)\b")
+_DELIMITER = re.compile(r"\{[{%#]")
+_ESCAPED = re.compile(r'\{\{ "(\{[{%#])" \}\}')
+
+
+def condition(contract: Contract) -> str:
+    """Return the template line that starts the form for a contract and later ones."""
+    return f"{{% if cluster.versions.contract.minor >= {contract.minor} %}}"
+
+
+def both_forms(old: str, new: str, contract: Contract) -> str:
+    """Return a template that renders the template ``new`` from a contract on, and ``old`` before it."""
+    return f"{_NOTE}{condition(contract)}\n{new}{_ELSE}{old}{_END}"
+
+
+def without_unused_form(template: str, oldest: Contract) -> str:
+    """Remove the forms that ``both_forms`` wrote and that not even ``oldest`` renders. Other text is kept."""
+    if not (forms := _split(template)):
+        return template
+    contract, new, old = forms
+    return new if oldest >= contract else both_forms(without_unused_form(old, oldest), new, contract)
+
+
+def form_for(template: str, contract: Contract) -> str:
+    """Return the form that a result of ``both_forms`` renders for a contract, or any other template unchanged."""
+    if not (forms := _split(template)):
+        return template
+    first, new, old = forms
+    return new if contract >= first else form_for(old, contract)
+
+
+def _split(template: str) -> tuple[Contract, str, str] | None:
+    """Return the contract, the new form and the old form, unless the user has changed the outer ``if``."""
+    if not (start := _START.match(template)) or not template.endswith(_END):
+        return None
+    body, depth, own_tags = template[start.end() : -len(_END)], 0, []
+    for tag in _BLOCK_TAG.finditer(body):
+        if tag[1] in ("if", "for"):
+            depth += 1
+        elif not depth:
+            own_tags.append(tag.start())
+        elif tag[1].startswith("end"):
+            depth -= 1
+    if len(own_tags) != 1 or not body.startswith(_ELSE, own_tags[0]):
+        return None
+    return Contract(1, int(start[1])), body[: own_tags[0]], body[own_tags[0] + len(_ELSE) :]
+
+
+def as_template(text: str) -> str:
+    """Return a template that renders a text."""
+    return _DELIMITER.sub(lambda match: f'{{{{ "{match[0]}" }}}}', text)
+
+
+def as_plain(template: str) -> str | None:
+    """Return the text for which ``as_template`` gives this template, or None if it has any logic."""
+    text = _ESCAPED.sub(r"\1", template)
+    return text if as_template(text) == template else None
+
+
+_TOP = ("apiVersion",)
+
+
+@dataclass
+class _Document:
+    values: dict[str, Any]
+    comments: dict[Path, Comments] = field(default_factory=dict)
+    excerpts: set[Path] = field(default_factory=set)
+    """The keys whose value is copied as text, with the comments in it."""
+
+    def annotate(self, path: Path, *above: str, beside: str = "") -> None:
+        old = self.comments.get(path, Comments())
+        self.comments[path] = Comments((*old.above, *above), old.beside or beside)
+
+
+def write_documents(text: str, values: Mapping[str, Any], moves: list[Move]) -> list[tuple[str, str]]:
+    """Return the kind and the text of each document for moves out of ``text``, which has ``values``."""
+    documents: dict[str, _Document] = {}
+    puts = [(move.source, put) for move in moves for put in move.puts]
+    for _, put in puts:
+        head = {"apiVersion": V1ALPHA1_KIND, "kind": put.kind, **({"name": put.name} if put.name else {})}
+        put_into(documents.setdefault(put.title, _Document(head)).values, put.key, put.value)
+    for source, put in puts:
+        document = documents[put.title]
+        is_copy = put.below is not None and get(document.values, *put.key) == put.value
+        if is_copy and (excerpt := excerpt_of(text, (*source, *(put.below or ())))):
+            value_at(document.values, put.key[:-1])[put.key[-1]] = excerpt
+            document.excerpts.add(put.key)
+    for path, comments in comments_of(text).items():
+        below = ((*path, *rest) for rest, _ in leaves(_value_or_none(values, path)))
+        if all(any(_starts_with(leaf, move.source) for move in moves) for leaf in below):
+            _move_comments(path, comments, puts, documents)
+    return [(item.values["kind"], dump_commented(item.values, item.comments)) for item in documents.values()]
+
+
+def _move_comments(path: Path, own: Comments, puts: list[tuple[Path, Put]], documents: Mapping[str, _Document]) -> None:
+    """Attach the comments of a removed entry to its copy, or else to the nearest thing that replaces it."""
+    for source, put in puts:
+        if put.below is not None and _starts_with(path, origin := (*source, *put.below)):
+            document, inner = documents[put.title], path[len(origin) :]
+            if put.key not in document.excerpts:
+                document.annotate((*put.key, *inner), *own.above, beside=own.beside)
+            elif not inner:
+                document.annotate(put.key, *own.above)
+            return
+    related = [(source, put) for source, put in puts if _starts_with(path, source) or _starts_with(source, path)]
+    named = [put for source, put in related if _starts_with(path, source) and put.key and put.key[-1] in path[-2:]]
+    if nearest := next(iter((*named, *(put for _, put in related))), None):
+        documents[nearest.title].annotate(nearest.key if named else _TOP, *own.above, *filter(None, [own.beside]))
+
+
+def _starts_with(path: Path, prefix: Path) -> bool:
+    return path[: len(prefix)] == prefix
+
+
+def _value_or_none(values: Mapping[str, Any], path: Path) -> Any:
+    try:
+        return value_at(values, path)
+    except LookupError:
+        return None
+
 
 _SEPARATOR = re.compile(r"^(---[ \t]*(?:#.*)?\n)", re.MULTILINE)
 _EXPRESSION = re.compile(r'\{\{(?:"(?:\\.|[^"\\\n])*"|[^"\n])*?\}\}')

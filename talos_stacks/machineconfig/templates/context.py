@@ -7,11 +7,11 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
+from talos_stacks.machineconfig.cilium import CiliumSettings
+from talos_stacks.machineconfig.contracts.arguments import jwt_authenticators
 from talos_stacks.machineconfig.disk_settings import DISK_TYPE_CEL, cel_comparison, slot_expression
 from talos_stacks.machineconfig.ingress import Ingress
-from talos_stacks.machineconfig.links import as_documents, as_interfaces, bond_members, bond_settings
-from talos_stacks.machineconfig.oidc import jwt_authenticators
+from talos_stacks.machineconfig.link_settings import as_documents, as_interfaces, bond_members, bond_settings
 from talos_stacks.machineconfig.schematic import installer_of
 from talos_stacks.machinery.base_multidoc import ANONYMOUS_AUTH
 from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document

@@ -1,18 +1,208 @@
-"""Render templates strictly: undefined names, missing values and non-text values are errors."""
+"""Render templates strictly, in a sandbox in which an untrusted patch can be safely checked, rendered and previewed.
+
+Jinja's own sandbox only blocks Python's internals. This one uses allowlists for syntax (``allowed_syntax``), attributes
+and calls (``allowed_attributes``) and filters (``filters``), and counts every step (``limits``). The output never
+depends on time, randomness, the environment or set order.
+"""
 
 import re
-from collections.abc import Iterator
-from functools import lru_cache
+from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache, partial
 from types import TracebackType
+from typing import Any
 
-from jinja2 import Template, TemplateError, TemplateSyntaxError
+from jinja2 import StrictUndefined, Template, TemplateError, TemplateSyntaxError, UndefinedError, nodes
 from jinja2.ext import Extension
 from jinja2.lexer import Token, TokenStream
+from jinja2.runtime import Undefined
+from jinja2.sandbox import ImmutableSandboxedEnvironment
+from jinja2.utils import missing
 
-from talos_stacks.machineconfig.templates.allowed_syntax import ForbiddenSyntaxError
-from talos_stacks.machineconfig.templates.limits import MAX_TEMPLATE_LENGTH, TemplateRejectedError, join_output
-from talos_stacks.machineconfig.templates.sandbox import Sandbox
-from talos_stacks.machineconfig.templates.undefined import NAMES, UnknownNameError
+from talos_stacks.findings import did_you_mean
+from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.machineconfig.templates.allowed_syntax import (
+    ATTRIBUTES,
+    ForbiddenSyntaxError,
+    allowed_names,
+    check_syntax,
+)
+from talos_stacks.machineconfig.templates.deprecated import find_variable
+from talos_stacks.machineconfig.templates.filters import COUNTING, FILTERS, TESTS, finalize_output
+from talos_stacks.machineconfig.templates.limits import (
+    MAX_TEMPLATE_LENGTH,
+    MeteredContext,
+    TemplateRejectedError,
+    check_arithmetic,
+    join_output,
+    secret_access_error,
+)
+from talos_stacks.topology import Node, Topology, Zone
+
+NAMES = ("node", "cluster", "facts", "secret", "include")
+_MAX_LISTED = 12
+"""The maximum number of names in a hint."""
+
+
+class UnknownNameError(UndefinedError):
+    """An undefined name. ``owner`` is the object that lacks it, or Jinja's ``missing`` for a top-level name."""
+
+    def __init__(self, owner: object, name: object, message: str | None = None) -> None:
+        """Discard Jinja's ``message``, which refers to Python types."""
+        super().__init__("is undefined")
+        self.owner, self.name = owner, str(name)
+
+    def describe(self, line: str, variables: Mapping[str, object]) -> tuple[str, str]:
+        """Return the message and the hint. ``line`` is the text of the template line that failed."""
+        if self.owner is missing:
+            # Other tools call the node `host`, or make each of its keys a variable.
+            attribute = re.search(rf"\b{re.escape(self.name)}(?:\.data)?(?:\.|\[\s*['\"])(\w+)", line)
+            suggestion = did_you_mean(self.name, NAMES)
+            hint = _data_hint(self.name, variables)
+            if attribute and not hint and not suggestion:
+                hint = _node_hint(attribute[1], variables)
+            return f"{self.name} is not defined{suggestion}", hint or f"available names: {', '.join(NAMES)}"
+        expression = _owner_expression(line, self.name) or _owner_label(self.owner)
+        message = f"{expression} has no {self.name}"
+        if hint := _data_hint(self.name, {expression: self.owner}):
+            return message, hint
+        members = sorted(set(_members(self.owner)))
+        return message + did_you_mean(self.name, members), _hint(expression, self.name, members)
+
+
+class ExplainedUndefined(StrictUndefined):
+    """An undefined value whose error names its owner and the most similar known name."""
+
+    __slots__ = ()
+
+    def __init__(
+        self,
+        hint: str | None = None,
+        obj: object = missing,
+        name: str | None = None,
+        exc: type[UndefinedError] = UndefinedError,
+    ) -> None:
+        super().__init__(hint, obj, name, partial(UnknownNameError, obj, name))  # type: ignore[arg-type]
+
+
+def _owner_expression(line: str, name: str) -> str:
+    """Return the expression before a name, such as ``node.data`` in ``node.data.rack``, or "" if it is ambiguous."""
+    word = re.escape(name)
+    before = rf"(?<![\w.\]])([A-Za-z_](?:[\w.]|\[[^\]]*\])*?)(?:\.{word}\b|\[\s*['\"]{word}['\"]\s*\])"
+    candidates = set(re.findall(before, line))
+    return candidates.pop() if len(candidates) == 1 else ""
+
+
+def _owner_label(owner: object) -> str:
+    if isinstance(owner, Node | Topology):
+        return "node" if isinstance(owner, Node) else "cluster"
+    return "a map" if isinstance(owner, Mapping) else "a value"
+
+
+def _data_hint(name: str, owners: Mapping[str, object]) -> str:
+    """Return how to read a key that one of the owners has in its ``data``, or else ""."""
+    for expression, owner in owners.items():
+        if isinstance(owner, Node | Topology | Zone) and name in owner.data:
+            return f"the stack file has {name} under data, so use {expression}.data.{name}"
+    return ""
+
+
+def _node_hint(name: str, variables: Mapping[str, object]) -> str:
+    """Return how to read a key of the node or of ``data``, or else ""."""
+    if name in _members(variables.get("node", {})):
+        return f"use node.{name}"
+    return _data_hint(name, variables)
+
+
+def _hint(expression: str, name: str, members: list[str]) -> str:
+    parent, _, last = expression.rpartition(".")
+    if last == "data" and parent:
+        owner = "zone" if ".zones" in f".{parent}" else parent
+        return f"set it in the stack file (data: {{{name}: ...}} on the {owner})"
+    more = ", ..." if len(members) > _MAX_LISTED else ""
+    return f"available: {', '.join(members[:_MAX_LISTED])}{more}" if members else "it is empty"
+
+
+def _members(value: object) -> Iterable[str]:
+    if isinstance(value, Mapping):
+        return map(str, value)
+    return allowed_names(type(value))
+
+
+_MAX_NAME_LENGTH = 60
+"""The maximum length of a name in a message."""
+
+_INDEXABLE: Any = (Mapping, list, tuple, range, str)
+
+
+class Sandbox(ImmutableSandboxedEnvironment):
+    """A Jinja environment that permits only allowlisted operations."""
+
+    intercepted_binops = frozenset(("+", "-", "*", "/", "//", "%", "**"))
+    context_class = MeteredContext
+
+    def __init__(self, **options: Any) -> None:
+        """``options`` are Jinja's lexer and extension options."""
+        super().__init__(undefined=ExplainedUndefined, finalize=finalize_output, optimized=False, **options)
+        self.globals = {"range": range}
+        self.filters = {**FILTERS, **COUNTING}
+        self.tests = TESTS
+
+    def _parse(self, source: str, name: str | None, filename: str | None) -> nodes.Template:
+        return check_syntax(super()._parse(source, name, filename))
+
+    def getattr(self, obj: Any, attribute: str) -> Any:
+        """Read an allowed attribute, or else the entry with that key."""
+        if attribute in allowed_names(type(obj)):
+            try:
+                return getattr(obj, ATTRIBUTES.get(attribute, attribute))
+            except AttributeError:
+                return self.undefined(obj=obj, name=attribute)
+        if variable := find_variable(obj, attribute):
+            return variable.value(obj)
+        return self._item(obj, attribute)
+
+    def getitem(self, obj: Any, argument: Any) -> Any:
+        """Read an entry of a map or list, or else an allowed attribute."""
+        if isinstance(argument, str) and not isinstance(obj, Mapping):
+            return self.getattr(obj, argument)
+        return self._item(obj, argument)
+
+    def _item(self, obj: Any, argument: Any) -> Any:
+        if any(isinstance(operand, str) and has_placeholder(operand) for operand in (obj, argument)):
+            raise secret_access_error()
+        if isinstance(obj, _INDEXABLE) and isinstance(argument, str | int):
+            try:
+                return obj[argument]
+            except (LookupError, TypeError):
+                pass
+        if isinstance(obj, Undefined):
+            str(obj)  # raises, with the undefined name in the error
+        # Show only strings and numbers in the message, since formatting anything else could take unbounded time.
+        name = str(argument)[:_MAX_NAME_LENGTH] if isinstance(argument, str | int) else "such entry"
+        return self.undefined(obj=obj, name=name)
+
+    def call(self, context: MeteredContext, called: Any, *arguments: Any, **kwargs: Any) -> Any:  # type: ignore[override]
+        """Make a call that the syntax check allowed, and charge for its arguments and result."""
+        kwargs = {name: value for name, value in kwargs.items() if not name.startswith("_")}  # drop Jinja's internals
+        receiver = getattr(called, "__self__", None)
+        # Only include() takes `secrets`, and inserts them without reading them.
+        read = [value for name, value in kwargs.items() if name != "secrets"]
+        context.charge(*arguments, *read, receiver if isinstance(receiver, str) else None)
+        context.charge(kwargs.get("secrets"), reads=False)
+        result = called(*arguments, **kwargs)
+        if isinstance(result, str) and has_placeholder(result):
+            context.holds_secrets = True
+        context.charge(result, reads=False)
+        return result
+
+    def call_binop(self, context: MeteredContext, operator: str, left: Any, right: Any) -> Any:  # type: ignore[override]
+        """Apply an operator, unless the result would be unreasonably large."""
+        check_arithmetic(operator, left, right)
+        context.charge(left, right)
+        result = super().call_binop(context, operator, left, right)
+        context.charge(result, reads=False)
+        return result
+
 
 _NUMBER = re.compile("\ue000([0-9]+)\ue001")
 _LEADING = re.compile("(?:\ue000[0-9]+\ue001)*\ue000([0-9]+)\ue001")

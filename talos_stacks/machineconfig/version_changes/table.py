@@ -4,12 +4,52 @@ The rows come from Talos's release notes (hack/release.toml) and source. A comme
 of that version. The change rules and checks reject what would keep a component from starting, so that is not listed.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from functools import partial
 
-from talos_stacks.machineconfig.version_changes import before_boot, conditions
-from talos_stacks.machineconfig.version_changes.model import VersionChange
+from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.version_changes import conditions
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.releases.versions import Contract
+
+
+@dataclass(frozen=True, kw_only=True)
+class VersionChange:
+    """A row of the table that the preview and the upgrade guide are made from."""
+
+    id: str
+    """The check id, with which a waiver accepts the change."""
+    affects: str
+    """The condition in words, for the guide."""
+    applies: Callable[[FinalConfig], bool]
+    """Whether the change affects a node whose config makes no choice. The config has placeholders for secrets."""
+    in_cluster: Callable[[FinalConfig], bool] | None = None
+    """A further condition for all nodes, which the config of a control plane node must meet."""
+    effect: str
+    breaks: bool = False
+    """Whether an affected node is not upgraded until the user chooses. Any other change is a warning."""
+    keeping_patches: tuple[str, ...] = ()
+    """The patches with which an upgrade keeps the old behavior unasked. A node gets the first that Talos accepts.
+
+    The old version must accept them too, because a node can fall back to it.
+    """
+    host_paths: tuple[str, ...] = ()
+    """The change also affects the nodes of a cluster in which a pod mounts one of these folders, or a part of one."""
+    needs_pod: bool = False
+    """Whether it takes both ``applies`` and such a pod, instead of either."""
+    patch: str = ""
+    """The patch that keeps the old behavior, on one line. It is valid under the old and the new contract."""
+    advice: str = ""
+    """What to do if no patch keeps the old behavior."""
+    volumes: Callable[[FinalConfig], list[Document]] | None = None
+    """The affected volumes. Each gets a finding with its name for NAME. The patch is for those of the stack file."""
+    conflicts: tuple[tuple[tuple[str, ...], str], ...] = ()
+    """The v1alpha1 fields that Talos rejects beside the patch, each with the words that precede it in the hint."""
+    before_boot: Callable[[Configuration, Configuration], Configuration] | None = None
+    """Adds the user's choice from the desired config (second) to the config that the node has before its upgrade."""
+
 
 NO_SEARCH_DOMAINS = "{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}"
 TIME_SERVER_NTS = "time-server-nts"
@@ -34,7 +74,7 @@ def _sysctls(check: str, effect: str, old_values: Mapping[str, int]) -> VersionC
         applies=partial(conditions.lacks_sysctl, keys=keys),
         effect=effect,
         patch=f"{{machine: {{sysctls: {{{values}}}}}}}",
-        before_boot=partial(before_boot.with_sysctls, keys=keys),
+        before_boot=partial(conditions.with_sysctls, keys=keys),
     )
 
 
@@ -134,7 +174,7 @@ _TALOS_1_14 = (
             (conditions.NAMESERVERS, "set `network.nameservers` in the stack file instead of"),
             (conditions.NO_DEFAULT_DOMAIN, "remove"),
         ),
-        before_boot=before_boot.without_search_domains,
+        before_boot=conditions.without_search_domains,
     ),
     # controllers/block/internal/volumes/volumeconfig/user_volumes.go
     VersionChange(
@@ -146,7 +186,7 @@ _TALOS_1_14 = (
         effect="volume NAME is mounted with noexec, which can keep pods from running programs in it (the setting"
         " that turns noexec off also turns nosuid and nodev off)",
         patch=_INSECURE_VOLUME,
-        before_boot=before_boot.with_executable_volumes,
+        before_boot=conditions.with_executable_volumes,
     ),
     # controllers/network/timeserver_config.go
     VersionChange(
@@ -161,7 +201,7 @@ _TALOS_1_14 = (
             f"{{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {{servers: [{conditions.DEFAULT_TIME_SERVER}]}}}}",
         ),
         advice="to keep plain NTP, set `network.timeServers: [time.cloudflare.com]`, before or with the upgrade",
-        before_boot=before_boot.with_time_servers,
+        before_boot=conditions.with_time_servers,
     ),
     # system/services/etcd.go
     VersionChange(

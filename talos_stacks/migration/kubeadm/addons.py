@@ -6,8 +6,8 @@ from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import join_names
-from talos_stacks.machineconfig.checks.extensions import LONGHORN_EXTENSIONS
-from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP
+from talos_stacks.machineconfig.checks.boot_image import LONGHORN_EXTENSIONS
+from talos_stacks.machineconfig.cilium import CONFIG_MAP
 from talos_stacks.machineconfig.ingress import add_cilium_ports, default_cni_ports
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import ClusterConfiguration

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings
+from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.core.secret_patterns import is_sensitive_name, manifest_may_have_secret
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml, literal_block, properties_of
-from talos_stacks.machineconfig.manifest_values import ManifestValue, mappings_in, secrets_of, values_of
+from talos_stacks.machineconfig.kubernetes_secrets import ManifestValue, mappings_in, secrets_of, values_of
 from talos_stacks.machineconfig.placeholder import placeholder, substitute_in_manifest
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from talos_stacks.machineconfig import NodeFacts, Patch, PlanError
 from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.plan import unchecked_plan

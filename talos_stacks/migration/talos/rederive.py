@@ -15,13 +15,12 @@ from typing import Any
 from talos_stacks.findings import Path as ConfigPath
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.built_in import is_built_in_path
-from talos_stacks.machineconfig.contracts.both_forms import as_plain, as_template
 from talos_stacks.machineconfig.contracts.manual import ManualStep
-from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
+from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, as_plain, as_template, rewrite_patch
 from talos_stacks.machineconfig.contracts.whole_config import carry_over, unconverted_fields
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.documents import parse
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.paths import Documents, leaves
 from talos_stacks.machineconfig.placeholder import (
     has_placeholder,
@@ -30,8 +29,8 @@ from talos_stacks.machineconfig.placeholder import (
     with_all_markers,
 )
 from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machineconfig.redaction import is_manifest_entry
 from talos_stacks.machineconfig.render import TemplateFile
-from talos_stacks.machineconfig.secret_detection import is_manifest_entry
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.environment import render
 from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration, read_patches

@@ -10,7 +10,7 @@ from typing import Any
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.checks.peers import UNLIKE_PEERS, lacks_custom_links
+from talos_stacks.machineconfig.checks.takeover import UNLIKE_PEERS, lacks_custom_links
 from talos_stacks.machineconfig.checks.waivers import REMOVED_BY_IMPORT
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import IMAGES

@@ -9,14 +9,14 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.machineconfig import Patch, Plan
-from talos_stacks.machineconfig.checks.secret_values import check_secret_values
+from talos_stacks.machineconfig.checks import check_secret_values
 from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.final_config import with_samples
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets, secrets_in
 from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.machineconfig.samples import with_samples
-from talos_stacks.machineconfig.secret_detection import is_manifest_entry
+from talos_stacks.machineconfig.redaction import is_manifest_entry
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load as load_yaml
 from talos_stacks.simulator.lab.secret_guesses import SecretField, likely_values, other_values, random_key

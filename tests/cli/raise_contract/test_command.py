@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machineconfig import PlanError
-from talos_stacks.machineconfig.contracts.both_forms import both_forms, without_unused_form
+from talos_stacks.machineconfig.contracts.patch_rewrite import both_forms, without_unused_form
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.impact import FORMAT, Impact, effects_of_texts
 from talos_stacks.machinery.releases.versions import Contract

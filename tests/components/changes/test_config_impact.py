@@ -10,7 +10,7 @@ from talos_stacks.components.changes.config_impact import ConfigImpactReporter
 from talos_stacks.components.changes.volume_selectors import check_lost_volumes
 
 from talos_stacks.machineconfig import Plan, make_plan
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.provenance import lookup
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup

@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.components.changes import config_impact
 from talos_stacks.components.changes.config_values import ConfigValues
 
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import generate_configuration, generate_secrets

@@ -8,9 +8,8 @@ import yaml
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
 from talos_stacks.components.changes.change import StackChange
 
-from talos_stacks.machineconfig.change_text import format_change
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
-from talos_stacks.machineconfig.diff import compare
+from talos_stacks.machineconfig.diff import compare, format_change
 from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
 from talos_stacks.machineconfig.impact import effects
 from talos_stacks.machineconfig.network_changes import can_break_connections, network_changes

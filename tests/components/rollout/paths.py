@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos

@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.paths import (
     Path,
     find_path,

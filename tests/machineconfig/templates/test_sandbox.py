@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.templates.environment import Sandbox
 from talos_stacks.machineconfig.templates.filters import FILTERS, flow
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_STEPS, MAX_TEMPLATE_LENGTH
-from talos_stacks.machineconfig.templates.sandbox import Sandbox
 from tests.machineconfig.stacks import (
     RenderingError,
     check_patches,

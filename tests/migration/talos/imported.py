@@ -11,7 +11,7 @@ import yaml
 
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machinery import Configuration, generate_configuration, parse_configuration
 from talos_stacks.migration.talos import ImportedCluster, Machine, import_cluster

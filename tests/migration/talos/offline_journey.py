@@ -17,7 +17,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.contracts.meaning import meaning
 from talos_stacks.machineconfig.contracts.proof import find_differences
 from talos_stacks.machineconfig.diff import compare, normalize_configs
-from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration, generate_secrets, parse_configuration, validate
 from talos_stacks.machinery.importing import import_secrets_yaml

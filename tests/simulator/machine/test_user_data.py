@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.machineconfig.maintenance import maintenance_config
+from talos_stacks.machineconfig.firewall import maintenance_config
 from talos_stacks.simulator.cloud.scaleway.api import is_admitted
 from talos_stacks.topology import load
 from tests.simulator.machine.lab import until

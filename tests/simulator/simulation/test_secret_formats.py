@@ -5,7 +5,7 @@ import re
 import pytest
 
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
-from talos_stacks.machineconfig.checks.secret_values import check_secret_values
+from talos_stacks.machineconfig.checks import check_secret_values
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.plan import make_plan
 from talos_stacks.simulator.lab.passphrase import Passphrase

@@ -23,10 +23,9 @@ from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.machineconfig.checks.cilium import COMPARISONS
-from talos_stacks.machineconfig.checks.cilium_mismatches import CiliumOnNode
+from talos_stacks.machineconfig.checks.cni import COMPARISONS, CiliumOnNode
 from talos_stacks.machineconfig.checks.waivers import is_waived
-from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings
+from talos_stacks.machineconfig.cilium import CONFIG_MAP, CiliumSettings
 from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology

@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.cli.commands.import_.attributes import Attributes, without_none
 from talos_stacks.cli.commands.import_.proxmox_settings import VmSettings
-from talos_stacks.machineconfig.checks.selectors import SYSTEM_DISK, evaluate_selector
+from talos_stacks.machineconfig.checks.disks import SYSTEM_DISK, evaluate_selector
 from talos_stacks.machineconfig.disk_settings import ephemeral_selector, selected_slot
 from talos_stacks.migration.talos import Machine
 from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL

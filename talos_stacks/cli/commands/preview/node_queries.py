@@ -22,7 +22,7 @@ from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_configs
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.manual_edits import manual_edits
-from talos_stacks.machineconfig.provenance.causes import cause_finder
+from talos_stacks.machineconfig.provenance.lookup import cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes, node_effects, value_changes
 from talos_stacks.state.deployed import DeployedState

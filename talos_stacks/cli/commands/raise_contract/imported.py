@@ -5,7 +5,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.raise_contract.files import Edit, File
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.contracts.both_forms import both_forms, form_for
+from talos_stacks.machineconfig.contracts.patch_rewrite import both_forms, form_for
 from talos_stacks.machineconfig.layers import is_imported_patch, layer_folders
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources

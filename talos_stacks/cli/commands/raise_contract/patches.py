@@ -9,17 +9,20 @@ from talos_stacks.cli.commands.raise_contract.files import Edit, File
 from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.contracts.both_forms import (
+from talos_stacks.machineconfig.contracts.manual import ManualStep
+from talos_stacks.machineconfig.contracts.meaning import Meaning
+from talos_stacks.machineconfig.contracts.parts import part_of
+from talos_stacks.machineconfig.contracts.patch_rewrite import (
+    Rewrite,
+    RewriteOptions,
     as_plain,
     as_template,
     both_forms,
     form_for,
+    rewrite_patch,
+    suggest_template,
     without_unused_form,
 )
-from talos_stacks.machineconfig.contracts.manual import ManualStep
-from talos_stacks.machineconfig.contracts.meaning import Meaning
-from talos_stacks.machineconfig.contracts.parts import part_of
-from talos_stacks.machineconfig.contracts.patch_rewrite import Rewrite, RewriteOptions, rewrite_patch, suggest_template
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, layer_folders
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Patch, project_path

@@ -14,14 +14,12 @@ from talos_stacks.core.console.hints import DATA, address_command
 from talos_stacks.core.secret_patterns import PRIVATE_KEY
 from talos_stacks.findings import join_names, plural, show
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.contracts.both_forms import condition
+from talos_stacks.machineconfig.contracts.patch_rewrite import condition
 from talos_stacks.machineconfig.contracts.proof import Difference
-from talos_stacks.machineconfig.deletes import PATCH
-from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.documents import PATCH, parse
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.machineconfig.redaction import is_hidden, is_machine_secret
-from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
+from talos_stacks.machineconfig.redaction import find_plaintext_secrets, is_hidden, is_machine_secret
 
 _GUIDE = "docs/how-to/raise-contract.md"
 _HIDDEN = "***"

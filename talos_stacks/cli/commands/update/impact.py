@@ -11,7 +11,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.machineconfig import Plan, PlanError
-from talos_stacks.machineconfig.comparable import ComparableConfig
+from talos_stacks.machineconfig.diff import ComparableConfig
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.findings import Finding, join_names
-from talos_stacks.machineconfig.cilium.settings import CONFIG_MAP, CiliumSettings, is_within
+from talos_stacks.machineconfig.cilium import CONFIG_MAP, CiliumSettings, is_within
 from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of

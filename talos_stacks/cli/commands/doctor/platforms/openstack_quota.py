@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
 from talos_stacks.clients.openstack import quotas
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.security_groups import security_group_rules
+from talos_stacks.machineconfig.ingress import security_group_rules
 from talos_stacks.platforms.checks import Checks, problem
 from talos_stacks.platforms.openstack.checks import exceeds_quota, server_usage, volume_usage
 

@@ -1,18 +1,19 @@
-"""Compare Cilium's settings with a node's machine config and with the platform.
+"""Check that one CNI and one service proxy run in the cluster, and that Cilium's settings suit the nodes.
 
 `check` passes the settings of the stack's own manifests, and `doctor` those of the running cluster.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.core.sharing import once_per_object
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.firewall import readable_firewall
-from talos_stacks.machineconfig.cilium.settings import CiliumSettings, Port
+from talos_stacks.machineconfig.cilium import CiliumSettings, Port
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet, address_span, network_span
-from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint
+from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint, is_cni_change_waived
+from talos_stacks.machineconfig.pod_network import FLANNEL, KUBE_PROXY, cilium_part, network_parts
 from talos_stacks.topology import Topology
 
 MANUAL = "docs/reference/networking.md#cilium"
@@ -132,3 +133,75 @@ class CiliumOnNode:
 def _blocked_nodes(firewall: RuleSet, topology: Topology, *, port: Port) -> list[str]:
     spans = ((node.name, address_span(node.address)) for node in topology.nodes)
     return [name for name, span in spans if not firewall.accepts(span, port.number, port.protocol)]
+
+
+PORTS, POD_NETWORK, DNS = "cilium-ports", "cilium-pod-network", "cilium-dns"
+Comparison = Callable[[CiliumOnNode], Iterator[Mismatch]]
+COMPARISONS: dict[str, Comparison] = {
+    PORTS: CiliumOnNode.find_blocked_traffic,
+    POD_NETWORK: CiliumOnNode.find_unroutable_pods,
+    DNS: CiliumOnNode.find_unreachable_resolver,
+}
+"""By check id. `doctor` runs them with the settings of the running cluster."""
+
+
+def check_ports(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+    """Reject rules that block the traffic between nodes that Cilium needs, and warn about its other ports."""
+    return _compare(finals, COMPARISONS[PORTS])
+
+
+def check_pod_network(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+    """Warn when Cilium's pod addresses or its native routing do not fit the stack's pod subnets or its platform."""
+    return _compare(finals, COMPARISONS[POD_NETWORK])
+
+
+def check_dns(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+    """Warn when Cilium's BPF host routing keeps CoreDNS from Talos's resolver."""
+    return _compare(finals, COMPARISONS[DNS])
+
+
+def check_service_proxy(final: FinalConfig) -> Iterator[Finding]:
+    """Reject turning kube-proxy off if Cilium does not replace it."""
+    # A cluster that ran before the stack may have a kube-proxy of its own.
+    if not final.node.is_controlplane or final.topology.is_taken_over or final.topology.kubeadm:
+        return
+    part = cilium_part(final.configuration)
+    if part and not any(other.service_proxy for other in network_parts(final.configuration)):
+        message = "kube-proxy is off, and Cilium does not replace it, so Services do not work on the nodes"
+        hint = "set `kubeProxyReplacement: true` in Cilium's values, or `network.kubeProxy: true`"
+        yield final.finding(message, hint, path=part.path)
+
+
+def _compare(finals: Sequence[FinalConfig], comparison: Comparison) -> Iterator[Finding]:
+    """Only control planes have the manifest, so a worker's finding gets its location from one of them."""
+    for source in finals:
+        part = cilium_part(source.configuration) if source.node.is_controlplane else None
+        if part is None or part.cilium is None:
+            continue
+        for final in finals:
+            for mismatch in comparison(CiliumOnNode(part.cilium, final, part.cilium)):
+                finding = source.finding(mismatch.message, mismatch.hint, path=part.path)
+                location = replace(finding.location, nodes=(final.node.name,))
+                yield replace(finding, location=location, is_guess=mismatch.is_optional)
+        return
+
+
+_MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
+
+
+def check_second_cni(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a second CNI unless `cni-change` is waived, and warn about two service proxies."""
+    if not final.node.is_controlplane:
+        return
+    cni, service_proxy = "", ""
+    for part in network_parts(final.configuration):
+        cni, service_proxy = cni or part.cni, service_proxy or part.service_proxy
+        if part.cni not in ("", cni):
+            message = f"installs {part.cni} beside {cni}, and pods of different CNIs may not reach each other"
+            fix = "set `network.cni: none`" if cni == FLANNEL else "remove one of them"
+            finding = final.finding(message, f"{fix} ({_MANUAL})", path=part.path)
+            yield replace(finding, is_guess=is_cni_change_waived(final.topology))
+        if part.service_proxy not in ("", service_proxy):
+            message = f"runs {part.service_proxy} beside {service_proxy}, so both forward the traffic of Services"
+            fix = "set `network.kubeProxy: false`" if service_proxy == KUBE_PROXY else "remove one of them"
+            yield replace(final.finding(message, f"{fix} ({_MANUAL})", path=part.path), is_guess=True)

@@ -1,19 +1,26 @@
-"""Repeat an image's kernel arguments in the machine config where GRUB would otherwise boot without them.
+"""The patches that follow from a node's other patches: its kernel arguments and its nameservers.
 
 Without ``grubUseUKICmdline``, the default before contract v1.12, the installer builds GRUB's command line from
 machine.install and ignores the image's (Talos v1.13.9, bootloader/grub/install.go). Setting that key instead would drop
 what the installer carries over from the running kernel, such as net.ifnames=0, and so could rename the node's links.
 
 A built-in patch cannot do this, because the result depends on the user's patches.
+
+Only that document can clear the search domains, and Talos rejects it beside machine.network.nameservers, which is where
+the nameservers are up to contract v1.13. A built-in patch cannot choose, because the result depends on the user's.
 """
 
 import json
+from dataclasses import replace
 
+from talos_stacks.findings import Path
+from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS, USE_UKI_CMDLINE
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.deletes import PATCH
+from talos_stacks.machineconfig.documents import PATCH
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machinery.releases.talos_features import uses_uki_cmdline
+from talos_stacks.machineconfig.version_changes.conditions import NAMESERVERS
+from talos_stacks.machinery.releases.talos_features import has_resolver_document, uses_uki_cmdline
 from talos_stacks.topology import Node, Topology
 
 ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
@@ -42,3 +49,28 @@ def _missing(patches: NodePatches) -> list[str]:
     *_, uses_image = default, *(entry.text.lower() == "true" for _, entry in patches.fields(*USE_UKI_CMDLINE))
     own = {item.text for entry in lists for item in entry.items}
     return [] if uses_image else [argument for argument in arguments if argument not in own]
+
+
+_KIND = "ResolverConfig"
+
+
+def with_resolver_document(topology: Topology, node: Node, patches: tuple[Patch, ...]) -> tuple[Patch, ...]:
+    """Rewrite the built-in patch for the nameservers as a document, if it alone keeps Talos from accepting one."""
+    parsed = NodePatches(topology, node, patches)
+    sets_search_domains = any(part.document.root.get("searchDomains") for part in parsed.of_kind(_KIND))
+    lists = list(parsed.fields(*NAMESERVERS))
+    if not (sets_search_domains and has_resolver_document(topology.talos_of(node)) and len(lists) == 1):
+        return patches
+    part, entry = lists[0]
+    if not (part.document.is_main and is_built_in_path(part.patch.source)):
+        return patches
+    for other in parsed.parts:  # A project's copy of the built-in patch may have been extended.
+        if other.patch == part.patch and any(not _leads_to_nameservers(it.path) for it in other.document.entries):
+            return patches
+    servers = [{"address": item.text} for item in entry.items]
+    text = f"apiVersion: v1alpha1\nkind: {_KIND}\nnameservers: {json.dumps(servers)}\n"
+    return tuple(replace(patch, text=text, lines=()) if patch == part.patch else patch for patch in patches)
+
+
+def _leads_to_nameservers(path: Path) -> bool:
+    return path[: len(NAMESERVERS)] == NAMESERVERS[: len(path)]

@@ -1,10 +1,27 @@
-"""The size of each node's pod CIDR: an argument of kube-controller-manager, or a key of a KubeNetworkConfig."""
+"""The settings that are a component's arguments under one contract, and part of a document under another."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
 from talos_stacks.machinery.values import get
+
+_FLAGS = ("issuer-url", "client-id", "username-claim", "username-prefix", "groups-claim", "groups-prefix")
+
+
+def jwt_authenticators(arguments: Mapping[str, Any]) -> tuple[list[dict[str, Any]], list[str]]:
+    """Return the ``jwt`` list with the same effect and defaults as the flags, and the flags that it replaces."""
+    issuer, client, claim, prefix, groups, groups_prefix = (arguments.get(f"oidc-{flag}") for flag in _FLAGS)
+    if not issuer:
+        return [], []
+    claim = claim or "sub"
+    prefix = prefix or ("-" if claim == "email" else f"{issuer}#")
+    mappings = {"username": {"claim": claim, "prefix": "" if prefix == "-" else prefix}}
+    if groups:
+        mappings["groups"] = {"claim": groups, "prefix": groups_prefix or ""}
+    used = [f"oidc-{flag}" for flag in _FLAGS if f"oidc-{flag}" in arguments]
+    return [{"issuer": {"url": issuer, "audiences": [client]}, "claimMappings": mappings}], used
+
 
 NETWORK_KIND = "KubeNetworkConfig"
 MASK_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
