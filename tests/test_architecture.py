@@ -5,9 +5,9 @@ import re
 import sys
 import tomllib
 from functools import cache
-from graphlib import CycleError, TopologicalSorter
+from graphlib import CycleError
+from graphlib import TopologicalSorter
 from pathlib import Path
-
 import grimp
 import pytest
 
@@ -19,8 +19,6 @@ PACKAGES = CONFIG["root_packages"]
 PROTECTED = [contract for contract in CONFIG["contracts"] if contract["type"] == "protected"]
 DECISIONS = ROOT / "docs/explanation/decisions"
 RECORDS = sorted(DECISIONS.glob("[0-9]*.md"))
-POSIX_MODULES = {"fcntl", "grp", "posix", "pty", "pwd", "resource", "syslog", "termios", "tty"}
-POSIX_NAMES = {"O_CLOEXEC", "O_NOFOLLOW", "fchmod", "fork", "getuid", "killpg", "mkfifo", "setsid", "statvfs", "uname"}
 
 
 def files(*modules):
@@ -146,15 +144,6 @@ def test_pure_packages_import_no_http_client():
     assert [path for path in files(*pure) if imports(path) & {"urllib.request", "http.client"}] == []
 
 
-def test_program_uses_nothing_that_windows_lacks():
-    def posix_only(path):
-        names = {node.attr for node in syntax(path) if isinstance(node, ast.Attribute)}
-        return imports(path) & POSIX_MODULES | names & POSIX_NAMES
-
-    portable = set(files("__main__", *PACKAGES)) - set(files("talos_stacks.simulator", "tools"))
-    assert {path: names for path in portable if (names := posix_only(path))} == {}
-
-
 def is_call_of(node, *names):
     return isinstance(node, ast.Call) and getattr(node.func, "attr", getattr(node.func, "id", "")) in names
 
@@ -245,7 +234,6 @@ OTHER_PROGRAMS = {
     "engine/language_host.py": "the Pulumi program",
     "engine/ports/port_keeper.py": "the port keeper",
     "engine/signals.py": "the witness",
-    "core/console/text_encoding.py": "this command again",
     "engine/tools/build.py": "Go",
 }
 

@@ -1,12 +1,10 @@
 """Offer a secret under a path that another process can read, without writing it to a disk."""
 
 import atexit
-import errno
 import os
 import shutil
 import tempfile
 import threading
-from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -18,16 +16,14 @@ def share(name: str, content: bytes) -> str:
         with os.fdopen(descriptor, "wb", closefd=False) as memory:
             memory.write(content)
         return f"/proc/{os.getpid()}/fd/{descriptor}"
-    if create_pipe := getattr(os, "mkfifo", None):  # Windows has none
-        folder = Path(tempfile.mkdtemp(prefix="talos-stacks-"))  # accessible only to this user
-        atexit.register(shutil.rmtree, folder, ignore_errors=True)
-        create_pipe(folder / name)
-        threading.Thread(target=_serve, args=(folder / name, content, create_pipe), daemon=True).start()
-        return str(folder / name)
-    raise OSError(errno.ENOTSUP, "this operating system has neither in-memory files nor named pipes")
+    folder = Path(tempfile.mkdtemp(prefix="talos-stacks-"))  # accessible only to this user
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    os.mkfifo(folder / name)
+    threading.Thread(target=_serve, args=(folder / name, content), daemon=True).start()
+    return str(folder / name)
 
 
-def _serve(path: Path, content: bytes, create_pipe: Callable[[Path], None]) -> None:
+def _serve(path: Path, content: bytes) -> None:
     """Write the content to each reader of a named pipe, one after the other.
 
     The next reader gets a new pipe. If this one were opened again, its reader could miss the end of the file.
@@ -37,6 +33,6 @@ def _serve(path: Path, content: bytes, create_pipe: Callable[[Path], None]) -> N
         while True:
             # Without O_CREAT, the secret can never go into a regular file.
             with suppress(BrokenPipeError), os.fdopen(os.open(path, os.O_WRONLY), "wb") as pipe:
-                create_pipe(successor)
+                os.mkfifo(successor)
                 successor.replace(path)
                 pipe.write(content)

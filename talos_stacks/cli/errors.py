@@ -3,8 +3,6 @@
 from talos_stacks.core.console.entrypoint import describe_internal_error
 from talos_stacks.findings import FindingsError
 
-NO_LAB_ON_WINDOWS = "the lab needs Linux or macOS; on Windows, use WSL 2. Real stacks do not need the lab."
-
 
 class CliError(Exception):
     """An error that the user can fix. Only its message is shown: one sentence, or one line per problem."""

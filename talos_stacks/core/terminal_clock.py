@@ -147,7 +147,7 @@ def read_answer() -> str:
 
 def _has_terminal() -> bool:
     """At the other end of a pipe, a program such as a pager may be writing to the same terminal."""
-    if not sys.stderr.isatty() or os.name != "posix" or os.environ.get("TERM") == "dumb":
+    if not sys.stderr.isatty() or os.environ.get("TERM") == "dumb":
         return False
     try:
         mode = os.fstat(sys.stdout.fileno()).st_mode

@@ -23,6 +23,6 @@ def hold(path: Path, on_wait: Callable[[], None] = lambda: None) -> Iterator[Non
         yield
     finally:
         # Removing the file before the release is safe: since 3.21, filelock retries if it locked a removed file.
-        with suppress(OSError):  # Windows cannot remove an open file
+        with suppress(OSError):
             path.unlink()
         lock.release()

@@ -36,7 +36,7 @@ def current_user() -> User:
 
     name = psutil.Process().username()
     try:
-        return User(name, Path.home() if os.name == "nt" else Path(f"~{name}").expanduser())
+        return User(name, Path(f"~{name}").expanduser())
     except RuntimeError:  # not in the user database, as in some containers
         return User(os.environ.get("USER", name), Path.home())
 

@@ -8,7 +8,6 @@ A process group of the child's own would need no witness, but the child could th
 survive a SIGKILL of the job.
 """
 
-import os
 import signal
 import subprocess
 import threading
@@ -49,7 +48,7 @@ class Forwarder:
         self._is_handling = True
         try:
             is_echo = time.monotonic() < self._echoes_until
-            if self._send and not self._has_reached_children():
+            if self._send and self._witness and not self._has_reached_children(self._witness):
                 if is_echo:
                     return
                 self._send(number)
@@ -66,11 +65,9 @@ class Forwarder:
             with self._witness:
                 self._witness.kill()
 
-    def _has_reached_children(self) -> bool:
-        if self._witness is None:  # A Windows console signals all of its processes.
-            return True
+    def _has_reached_children(self, witness: subprocess.Popen[bytes]) -> bool:
         try:
-            self._witness.wait(_WITNESS_SECONDS)
+            witness.wait(_WITNESS_SECONDS)
         except subprocess.TimeoutExpired:
             return False
         self._replace_witness()
@@ -78,9 +75,8 @@ class Forwarder:
 
     def _replace_witness(self) -> None:
         self.close()
-        if os.name == "posix":
-            quiet = subprocess.DEVNULL
-            self._witness = subprocess.Popen(_WITNESS, stdin=subprocess.PIPE, stdout=quiet, stderr=quiet, env={})
+        quiet = subprocess.DEVNULL
+        self._witness = subprocess.Popen(_WITNESS, stdin=subprocess.PIPE, stdout=quiet, stderr=quiet, env={})
 
 
 @contextmanager

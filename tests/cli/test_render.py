@@ -275,3 +275,14 @@ def test_show_secrets_uses_the_imported_secrets_before_the_first_update(run, che
     assert run("render", "--stack", "lab", "--show-secrets")[0] == 0
     assert bundle.trustd_token in (checkout / "out/lab/lab-worker-01/final.yaml").read_text()
     assert "has not taken over its cluster yet" in run("status", "--stack", "lab")[2]
+
+
+def test_fork_renders_the_same_files_and_reports_the_same_errors(
+    run: Run, checkout: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert run("render", "--stack", "lab", "--out", "alone")[0] == 0
+    rejection = run("render", "--stack", "lab", "--node", "nowhere")
+    monkeypatch.setattr("talos_stacks.cli.commands.render._NODES_FOR_FORK", 1)
+    assert run("render", "--stack", "lab", "--out", "forked")[0] == 0
+    assert tree(checkout / "forked") == tree(checkout / "alone") != {}
+    assert run("render", "--stack", "lab", "--node", "nowhere") == rejection

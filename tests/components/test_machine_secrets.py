@@ -3,19 +3,21 @@
 import os
 from pathlib import Path
 from typing import Any
-
 import pulumi
 import pytest
 from talos_stacks.components.state.previous import StateReader
-
-from talos_stacks import MachineSecrets, MachineSecretsArgs
-from talos_stacks.components import machine_secrets
+from talos_stacks import MachineSecrets
+from talos_stacks import MachineSecretsArgs
 from talos_stacks.core import tokens
-from talos_stacks.machinery import generate_secrets, read_secrets_yaml
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery import read_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from tests.components.mocked import requests, run_program
+from tests.components.mocked import requests
+from tests.components.mocked import run_program
 from tests.components.options import cluster
-from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
+from tests.migration.kubeadm.fake_pki import TOKEN
+from tests.migration.kubeadm.fake_pki import pki
+from tests.migration.kubeadm.fake_pki import write
 
 pytestmark = pytest.mark.slow
 
@@ -72,15 +74,6 @@ def test_missing_source_is_rejected_for_new_cluster(source: str, message: str) -
     with pytest.raises(pulumi.RunError) as caught:
         import_id(source)
     assert str(caught.value).startswith("1 error; nothing was changed\n") and message in str(caught.value)
-
-
-def test_conversion_is_rejected_without_in_memory_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
-    write(pki(), tmp_path)
-    with pytest.raises(
-        pulumi.RunError, match="does not work on Windows; run the first `talos-stacks up` on Linux or macOS"
-    ):
-        import_id(str(tmp_path), bootstrapToken=TOKEN)
 
 
 @pytest.mark.parametrize(("is_stored", "has_source"), [(False, True), (True, True), (True, False)])

@@ -6,7 +6,6 @@ from unittest.mock import Mock
 import pulumi
 import pytest
 from talos_stacks.components.state.previous import StateReader
-from talos_stacks.components.testing.run import run_with_mocks
 
 from talos_stacks import MachineSecrets, MachineSecretsArgs
 from talos_stacks.components import machine_secrets
@@ -44,22 +43,13 @@ def test_malformed_secrets_are_rejected(namespace):
     assert_rejected(create, "importFrom", secrets={f"{namespace}:machineSecrets": "certs: 1"})
 
 
-@pytest.mark.parametrize("source", [SecretsSource(FILE, missing=(FINDING,)), SecretsSource(FILE, text="converted")])
-def test_missing_secrets_and_those_that_would_need_a_temporary_file_are_rejected(source, monkeypatch):
-    monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
+def test_missing_secrets_are_rejected():
+    source = SecretsSource(FILE, missing=(FINDING,))
     assert_rejected(lambda: MachineSecrets("own", MachineSecretsArgs("v1.13", source)), FILE.name)
 
 
-def test_file_that_needs_no_conversion_is_imported_without_in_memory_files(monkeypatch):
-    monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
+def test_file_that_needs_no_conversion_is_imported_directly():
     assert register(SecretsSource(FILE))["Secrets", "own"].importId == str(FILE)
-
-
-def test_unit_test_of_a_user_needs_no_in_memory_files(monkeypatch):
-    monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
-    monkeypatch.setattr(machine_secrets, "share", share := Mock())
-    run_with_mocks(lambda: MachineSecrets("own", MachineSecretsArgs("v1.13", SecretsSource(FILE, text="converted"))))
-    share.assert_not_called()
 
 
 @pytest.mark.parametrize("source", [None, SecretsSource(FILE, warnings=(FINDING,))])

@@ -242,7 +242,7 @@ class DestroyProgress:
         self._print_summary()
         if result.code == INTERRUPTED:
             raise KeyboardInterrupt
-        print_progress(f"{colorize('error:', 'red', sys.stderr)} {printable(result.cause, sys.stderr)}")
+        print_progress(f"{colorize('error:', 'red', sys.stderr)} {printable(result.cause)}")
         return result.code
 
     def print_success(self) -> None:

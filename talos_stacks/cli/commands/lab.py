@@ -1,12 +1,10 @@
 """`talos-stacks lab`: the arguments of the lab's commands. The simulator is imported only when one of them runs."""
 
 import argparse
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
 
-from talos_stacks.cli.errors import NO_LAB_ON_WINDOWS, CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_command_group, add_stack_option
 
 _ABOUT = """Control a lab: simulated Talos machines and platforms on this computer, with real Pulumi and etcd.
@@ -22,8 +20,6 @@ _EPILOG = """examples:
 
 def run(options: argparse.Namespace) -> int:
     """Run the function of the simulator that ``options.action`` names."""
-    if sys.platform == "win32":
-        raise CliError(NO_LAB_ON_WINDOWS)
     code: int = import_module("talos_stacks.simulator.commands").run_in_project(options)
     return code
 

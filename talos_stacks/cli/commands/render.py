@@ -2,37 +2,52 @@
 
 import argparse
 import json
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable
+from collections.abc import Iterable
+from collections.abc import Iterator
 from contextlib import ExitStack
-from functools import cache, partial
+from functools import cache
+from functools import partial
 from pathlib import Path
 from typing import Any
-
-from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
-from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
+from talos_stacks.cli.configs.render_output import FINAL
+from talos_stacks.cli.configs.render_output import MANIFEST
+from talos_stacks.cli.configs.render_output import ORIGINS
+from talos_stacks.cli.configs.render_output import SECRETS
+from talos_stacks.cli.configs.render_output import Rendering
+from talos_stacks.cli.configs.render_output import write
+from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE
+from talos_stacks.cli.configs.secrets_file import SECRETS_FILE
+from talos_stacks.cli.configs.secrets_file import format_objects
+from talos_stacks.cli.configs.secrets_file import format_secrets
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import (
-    Parsers,
-    add_command,
-    add_node_option,
-    add_output_option,
-    add_stack_option,
-    resolve_project,
-    selected_stacks,
-)
-from talos_stacks.cli.output.terminal import print_json, print_result, warn
+from talos_stacks.cli.options import Parsers
+from talos_stacks.cli.options import add_command
+from talos_stacks.cli.options import add_node_option
+from talos_stacks.cli.options import add_output_option
+from talos_stacks.cli.options import add_stack_option
+from talos_stacks.cli.options import resolve_project
+from talos_stacks.cli.options import selected_stacks
+from talos_stacks.cli.output.terminal import print_json
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import warn
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.cli.second_core import computing
 from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
-from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
+from talos_stacks.machineconfig.placeholder import placeholder_bundle
+from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.machineconfig.provenance.origins import SectionOrigins, origins_table
-from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
+from talos_stacks.machineconfig.provenance.origins import SectionOrigins
+from talos_stacks.machineconfig.provenance.origins import origins_table
+from talos_stacks.machineconfig.redaction import DocumentPath
+from talos_stacks.machineconfig.redaction import placeholder_paths
 from talos_stacks.project.git_ignore import keep_out_of_git
+import signal
+from talos_stacks.utilities import terminal_clock
 
 _ABOUT = """Write each node's rendered patches and final machine config to a directory, and remove the obsolete files
 of an earlier rendering there. This needs no Pulumi, credentials or network access.
@@ -56,6 +71,10 @@ _EPILOG = """examples:
   talos-stacks render                          # all stacks, into out/<stack>
   talos-stacks render --stack lab --out /tmp/a
   talos-stacks render --stack lab --node lab-worker-01 --output json"""
+_NODES_FOR_FORK = 20
+"""From this size on, a second process saves more time than it costs. With 200 nodes, it saves a sixth."""
+_fork_tasks: list[Callable[[], dict[str, str]]] = []
+"""The task of a forked process. It inherits the task, because a plan cannot be pickled."""
 
 
 def add(parsers: Parsers) -> None:
@@ -108,7 +127,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _render_stack(stack: StackFile, options: argparse.Namespace) -> tuple[PreparedStack, dict[str, str]]:
-    """Validate a stack and render its files. With placeholders, a second core renders them during the checks."""
+    """Validate a stack and render its files. A fork renders those of a large stack during the checks."""
     if options.show_secrets:
         prepared = _prepare_with_secrets(stack)
         return prepared, _render_files(prepared, options)
@@ -117,11 +136,31 @@ def _render_stack(stack: StackFile, options: argparse.Namespace) -> tuple[Prepar
 
         def start_rendering(plan: Plan) -> None:
             unchecked = PreparedStack(stack, plan, placeholder_bundle())
-            started.append(cleanup.enter_context(computing(partial(_render_files, unchecked, options))))
+            render = partial(_render_files, unchecked, options)
+            started.append(render if len(plan.topology.nodes) < _NODES_FOR_FORK else _start_fork(render, cleanup))
 
         prepared = prepare(stack, before_checks=start_rendering)
         (wait_for_files,) = started
         return prepared, wait_for_files()
+
+
+def _start_fork(render: Callable[[], dict[str, str]], cleanup: ExitStack) -> Callable[[], dict[str, str]]:
+    """Start rendering in a fork of this process, and return a function that waits for the files."""
+    from concurrent.futures import ProcessPoolExecutor  # slow to import
+    from multiprocessing import get_context
+
+    pool = cleanup.enter_context(ProcessPoolExecutor(1, get_context("fork"), _set_up_fork, (render,)))
+    with terminal_clock.paused():  # A fork could inherit the clock's lock while its thread holds it.
+        return pool.submit(_run_fork_task).result
+
+
+def _set_up_fork(task: Callable[[], dict[str, str]]) -> None:
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    _fork_tasks.append(task)
+
+
+def _run_fork_task() -> dict[str, str]:
+    return _fork_tasks.pop()()
 
 
 def _prepare_with_secrets(stack: StackFile) -> PreparedStack:

@@ -7,8 +7,6 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 
-_NO_FOLLOW: int = getattr(os, "O_NOFOLLOW", 0)  # not available on Windows
-
 
 def log_path() -> Path:
     """Return the path of the log, in the user's state directory and so outside any project."""
@@ -26,7 +24,7 @@ def append_entry(entry: Mapping[str, object]) -> Path:
     line = (json.dumps(entry, ensure_ascii=True) + "\n").encode()
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | _NO_FOLLOW, 0o600)
+        descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW, 0o600)
         try:
             path.chmod(0o600)
             written = os.write(descriptor, line)

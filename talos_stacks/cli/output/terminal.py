@@ -5,17 +5,20 @@ import json
 import os
 import re
 import sys
-from collections.abc import Container, Iterator
+from collections.abc import Container
+from collections.abc import Iterator
 from typing import IO
-
 from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.text_encoding import as_utf8, is_utf8
-from talos_stacks.core.console.wrapping import wrap, write_message
-from talos_stacks.core.masking import mask_json, unmasked
+from talos_stacks.core.console.text_encoding import as_utf8
+from talos_stacks.core.console.text_encoding import is_utf8
+from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.core.masking import mask_json
+from talos_stacks.core.masking import unmasked
 from talos_stacks.core.trees import map_strings
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
-_CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+_CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff]")
 
 
 def supports_color(stream: IO[str]) -> bool:
@@ -28,10 +31,9 @@ def colorize(text: str, color: str, stream: IO[str] | None = None) -> str:
     return f"\x1b[{_COLORS[color]}m{text}\x1b[0m" if text and supports_color(stream or sys.stdout) else text
 
 
-def printable(text: str, stream: IO[str] | None = None) -> str:
-    """Replace control characters, and those that the stream (stdout by default) cannot encode, with a question mark."""
-    encoding = getattr(stream or sys.stdout, "encoding", None) or "utf-8"
-    return _CONTROL_CHARACTERS.sub("?", text).encode(encoding, "replace").decode(encoding)
+def printable(text: str) -> str:
+    """Replace control characters, and the surrogates that UTF-8 cannot encode, with a question mark."""
+    return _CONTROL_CHARACTERS.sub("?", text)
 
 
 def print_result(text: str = "", *, hanging: int = 2) -> None:
@@ -46,8 +48,7 @@ def print_markup(text: str) -> None:
 
 def print_verbatim(text: str) -> None:
     """Print data to stdout, such as a part of a machine config. Commands in it are no hints, and stay as they are."""
-    with as_utf8(sys.stdout):
-        sys.stdout.write(f"{text}\n")
+    sys.stdout.write(f"{text}\n")
 
 
 def warn(text: str) -> None:
@@ -76,13 +77,12 @@ def print_json(value: object, *, verbatim: bool = False, data_keys: Container[st
         shown = {key: item if key in data_keys else map_strings(address_hints, item) for key, item in shown.items()}
     elif not verbatim:
         shown = map_strings(address_hints, shown)
-    print_unmasked(json.dumps(shown, indent=2, ensure_ascii=not is_utf8(getattr(sys.stdout, "encoding", None))))
+    print_unmasked(json.dumps(shown, indent=2, ensure_ascii=False))
 
 
 def print_unmasked(text: str) -> None:
     """Print a line to stdout even if it has a secret, such as the credential that the user has asked for."""
-    with as_utf8(sys.stdout):
-        unmasked(sys.stdout).write(f"{text}\n")
+    unmasked(sys.stdout).write(f"{text}\n")
 
 
 @contextlib.contextmanager

@@ -23,6 +23,6 @@ def read_input(name: str) -> str:
         with terminal_clock.paused():
             text = sys.stdin.read(limits.DATA_BYTES + 1)
         limits.require_size("standard input", len(text), limits.DATA_BYTES)
-        return text.encode().decode("utf-8-sig")  # depending on the locale, any step can fail
+        return text.encode().decode("utf-8-sig")  # the stream escapes other bytes, which then do not encode
     except UnicodeError:
         raise CliError("standard input is not UTF-8 text; convert it to UTF-8") from None

@@ -5,13 +5,15 @@ import os
 import signal
 import sys
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
+from collections.abc import Iterator
 from typing import TypeAlias
-
 from talos_stacks.core import terminal_clock
 from talos_stacks.core.console.text_encoding import use_utf8
 from talos_stacks.core.masking import masked_streams
-from talos_stacks.core.process import DEBUG_VARIABLE, tune_garbage_collector
+from talos_stacks.core.process import DEBUG_VARIABLE
+from talos_stacks.core.process import tune_garbage_collector
+import io
 
 Command: TypeAlias = Callable[[], int]
 INTERRUPTED = 130
@@ -26,13 +28,21 @@ def run(load: Callable[[], Command]) -> int:
     """
     tune_garbage_collector()
     if sys.stderr is None:
-        sys.stderr = open(os.devnull, "w")  # noqa: SIM115, PTH123 - stays open until the process exits
+        sys.stderr = open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115, PTH123 - open until the process exits
     if sys.stdout is None:
         sys.stderr.write("standard output is closed; nothing was done\n")
         return 1
-    use_utf8()
+    _use_utf8()
     with terminal_clock.running(), masked_streams():
         return _run(load)
+
+
+def _use_utf8() -> None:
+    """Read and write UTF-8 in any locale. Bytes of a file name that are not UTF-8 are printed as escapes."""
+    streams = (sys.stdin, "surrogateescape"), (sys.stdout, "backslashreplace"), (sys.stderr, "backslashreplace")
+    for stream, errors in streams:
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(encoding="utf-8", errors=errors)
 
 
 def _run(load: Callable[[], Command]) -> int:

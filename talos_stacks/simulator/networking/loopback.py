@@ -1,6 +1,7 @@
 """Configure the loopback interface of an isolated network namespace, using netlink and ioctl."""
 
 import contextlib
+import fcntl
 import os
 import socket
 import struct
@@ -32,8 +33,6 @@ def create_listener(address: str, port: int) -> socket.socket:
 
 def up() -> None:
     """Bring ``lo`` up."""
-    import fcntl  # not on Windows
-
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         result = fcntl.ioctl(control, SIOCGIFFLAGS, struct.pack("16sh14x", b"lo", 0))
         flags = struct.unpack("16sh14x", result)[1]

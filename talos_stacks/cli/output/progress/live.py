@@ -52,10 +52,10 @@ class LiveDisplay:
         changed = [] if self._brief else [row for row in rows if row.done]
         width = name_width(row.name for row in changed)
         table = "".join(f"{_INDENT}{row.name:{width}}  {', '.join(row.done)}\n" for row in changed)
-        self._draw([], above=wrap(printable(table, self._stream), self._stream, hanging=len(_INDENT)))
+        self._draw([], above=wrap(printable(table), self._stream, hanging=len(_INDENT)))
 
     def _cell(self, text: str, color: str) -> str:
-        return colorize(printable(text, self._stream), color, self._stream)
+        return colorize(printable(text), color, self._stream)
 
     def _draw(self, frame: list[str], above: str = "") -> None:
         """Replace the frame. Its lines must not wrap, even with wide characters, or it could not be erased."""

@@ -41,4 +41,4 @@ class PlainDisplay:
 
     def _print_timed(self, text: str, elapsed: float) -> None:
         self._last_line = elapsed
-        self.print(printable(f"{format_duration(elapsed):>7}  {text}", self._stream))
+        self.print(printable(f"{format_duration(elapsed):>7}  {text}"))

@@ -60,7 +60,7 @@ class View:
         """Handle a line of Pulumi's standard output, which only repeats the events."""
         if self._verbose:
             with self._lock:
-                self._display.print(printable(redact_keys(line), self._stream))
+                self._display.print(printable(redact_keys(line)))
 
     def engine_line(self, line: str) -> None:
         """Handle a line of Pulumi's standard error."""
@@ -95,7 +95,7 @@ class View:
 
     def _show(self, notice: Notice | None) -> None:
         if notice and not self._verbose and not self._is_hidden(notice):
-            before, prefix, text = printable(notice.text, self._stream).partition("warning:")
+            before, prefix, text = printable(notice.text).partition("warning:")
             self._display.print(wrap(f"{before}{colorize(prefix, 'yellow', self._stream)}{text}", self._stream))
 
     def _is_hidden(self, notice: Notice) -> bool:
@@ -119,7 +119,7 @@ def follow(
         plan: The nodes, their order and their steps. Without it, a node appears when Pulumi begins its step.
     """
     stream, done = sys.stdout, threading.Event()
-    stream.write(f"{wrap(printable(title, stream), stream, hanging=4)}\n")
+    stream.write(f"{wrap(printable(title), stream, hanging=4)}\n")
     stream.flush()
     view = View(events, stream, verbose=verbose, brief=brief, plan=plan)
 
