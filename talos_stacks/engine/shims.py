@@ -8,6 +8,7 @@ from pathlib import Path
 from shlex import join
 
 from talos_stacks.project import find_project
+from talos_stacks.utilities.files import replace_file
 
 _LANGUAGE_HOST = "pulumi-language-python"
 _FALLBACK_HOST = [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))]
@@ -15,11 +16,7 @@ _FALLBACK_HOST = [sys.executable, "-P", str(Path(__file__).with_name("language_h
 
 def write_script(path: Path, command: list[str], before: str = ":") -> None:
     """Write a shell script that runs ``before``, then executes ``command`` with the script's arguments appended."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")  # concurrent runs may write the same script
-    temporary.write_text(f'#!/bin/sh\n{before}\nexec {join(command)} "$@"\n')
-    temporary.chmod(0o755)
-    temporary.replace(path)
+    replace_file(path, f'#!/bin/sh\n{before}\nexec {join(command)} "$@"\n', mode=0o755, sync=False)
 
 
 def find_language_host(pulumi: Path | None, path: str | None = None) -> Path | None:

@@ -66,11 +66,6 @@ def files_git_would_commit(project: Path, source: Path | None) -> Iterator[tuple
         yield from ((name, True) for name in listed("--cached", "--", *paths))
 
 
-def ignore_folder(folder: Path) -> None:
-    """Make Git ignore everything in a folder, whatever the project's own rules are. Raises OSError."""
-    (folder / ".gitignore").write_bytes(b"*\n")
-
-
 def _append_rule(file: Path, name: str) -> None:
     if file.is_symlink():
         raise OSError(errno.ELOOP, "Git does not read it, because it is a link; replace it with a file", str(file))

@@ -7,17 +7,22 @@ import json
 import os
 import re
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-
 from talos_stacks.core import limits
 from talos_stacks.findings import FindingsError
-from talos_stacks.project import DATA, LOCK_FILE
-from talos_stacks.project.files import is_linked, read_file
-from talos_stacks.project.lock import digest, file_history, read_lock
+from talos_stacks.project import DATA
+from talos_stacks.project import LOCK_FILE
+from talos_stacks.project.files import is_linked
+from talos_stacks.project.files import read_file
+from talos_stacks.project.lock import digest
+from talos_stacks.project.lock import file_history
+from talos_stacks.project.lock import read_lock
 from talos_stacks.project.release import installed_release
+from talos_stacks.utilities.files import replace_file
 
 _IGNORE_FILE = "docs/.gitignore"
 _RECORD = "docs/.manual-record"
@@ -144,17 +149,10 @@ def _differs(old: bytes | None, new: bytes | None) -> bool:
 
 def _write(project: Path, name: str, content: bytes | None) -> None:
     """Replace a file atomically, because another command would take half a page for the user's version."""
-    path = project / name
     if content is None:
-        path.unlink(missing_ok=True)
-        return
-    path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = project / f"{_RECORD}.{os.urandom(8).hex()}"
-    try:
-        temporary.write_bytes(content)
-        temporary.replace(path)
-    finally:
-        temporary.unlink(missing_ok=True)
+        (project / name).unlink(missing_ok=True)
+    else:
+        replace_file(project / name, content, sync=False)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
 """Write a changed cluster into its stack file."""
 
 import copy
-import shutil
 from collections.abc import Mapping
 from functools import partial
 from typing import Any
@@ -11,6 +10,7 @@ from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import Path
 from talos_stacks.project.shared_files import read_shared_file
 from talos_stacks.topology.stackfile.editing import edit_cluster
+from talos_stacks.utilities.files import replace_file
 
 
 def edited_content(stack: StackFile, cluster: Mapping[str, Any]) -> bytes:
@@ -22,11 +22,7 @@ def edited_content(stack: StackFile, cluster: Mapping[str, Any]) -> bytes:
 
 def save_cluster(stack: StackFile, cluster: Mapping[str, Any]) -> None:
     """Replace the stack file atomically with its ``edited_content``."""
-    path = stack.path.resolve()
-    temporary = path.with_name(f".{path.name}.new")
-    temporary.write_bytes(edited_content(stack, cluster))
-    shutil.copymode(path, temporary)
-    temporary.replace(path)
+    replace_file(stack.path.resolve(), edited_content(stack, cluster))
 
 
 def save_value(stack: StackFile, path: Path, value: object) -> None:

@@ -1,6 +1,5 @@
 """Write generated files into a project without losing anything that is already there."""
 
-import os
 import re
 from collections.abc import Container, Mapping
 from pathlib import Path
@@ -9,10 +8,11 @@ from typing import Any
 from talos_stacks.cli.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.project.git_ignore import ignore_folder, keep_out_of_git
+from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.schema import CLUSTER_KEY
 from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.utilities.files import PRIVATE, replace_file
 
 
 def write_stack_files(name: str, files: Mapping[str, str], folder: Path, *, force: bool) -> None:
@@ -42,39 +42,7 @@ def write_all(files: Mapping[str, str], folder: Path, *, force: bool, private: C
         if file in private:
             keep_out_of_git(folder / file, always=True)
     for file, text in files.items():
-        path = folder / file
-        path.parent.mkdir(parents=True, exist_ok=True)
-        replace_file(path, text, mode=0o600 if file in private else 0o666)
-
-
-def replace_file(path: Path, text: str, *, mode: int) -> None:
-    """Replace a file atomically. No failure or kill leaves a copy that Git would stage. Raises OSError."""
-    staging = path.with_name(f".{path.name}.new")
-    _remove(staging)  # left by a killed process
-    staging.mkdir(mode=0o700)
-    try:
-        ignore_folder(staging)
-        temporary = staging / "content"
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-        with os.fdopen(descriptor, "w", encoding="utf-8", newline="\n") as stream:
-            stream.write(text)
-            stream.flush()
-            os.fsync(stream.fileno())
-        temporary.replace(path)
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
-    finally:
-        _remove(staging)
-
-
-def _remove(staging: Path) -> None:
-    """Remove a staging folder, its content before the rule that ignores it. Release 0.3.0 left a file instead."""
-    if staging.is_symlink() or not staging.is_dir():
-        staging.unlink(missing_ok=True)
-        return
-    (staging / "content").unlink(missing_ok=True)
-    (staging / ".gitignore").unlink(missing_ok=True)
-    staging.rmdir()
+        replace_file(folder / file, text, mode=PRIVATE if file in private else None)
 
 
 def _has_same_cluster(path: Path, text: str) -> bool:

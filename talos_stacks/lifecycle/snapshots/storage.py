@@ -1,25 +1,27 @@
 """Store snapshots in a folder or an S3 bucket. A file only appears under its name once it is complete."""
 
 import contextlib
-import os
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import TYPE_CHECKING
+from typing import Any
+from typing import BinaryIO
 from urllib.parse import urlsplit
-
-from talos_stacks.clients.object_store import (
-    UPLOAD_CONCURRENCY,
-    describe_error,
-    download_options,
-    probe_options,
-    upload_options,
-    with_proxy_rules,
-)
+from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY
+from talos_stacks.clients.object_store import describe_error
+from talos_stacks.clients.object_store import download_options
+from talos_stacks.clients.object_store import probe_options
+from talos_stacks.clients.object_store import upload_options
+from talos_stacks.clients.object_store import with_proxy_rules
 from talos_stacks.core.pipeline import is_pipeline
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.project.git_ignore import ignore_folder, keep_out_of_git
+from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.utilities.files import PRIVATE
+from talos_stacks.utilities.files import ignore_folder
+from talos_stacks.utilities.files import replacing
 
 if TYPE_CHECKING:
     from obstore.store import S3Store
@@ -54,7 +56,7 @@ class SnapshotStorage:
         if not self.to.startswith(S3):
             if self.is_default:
                 self._create_private_folder()
-            with _translate_errors(self.to, "write"), _write_atomically(self.base / self.to, name) as file:
+            with _translate_errors(self.to, "write"), replacing(self.base / self.to / name, mode=PRIVATE) as file:
                 if not self.is_default and name.endswith(".yaml"):  # A project ignores only the snapshots themselves.
                     keep_out_of_git(self.base / self.to / name)
                 yield file
@@ -128,20 +130,6 @@ def _obstore() -> Any:
     import obstore  # takes 0.1 s, and only S3 storage needs it
 
     return obstore
-
-
-@contextlib.contextmanager
-def _write_atomically(folder: Path, name: str) -> Iterator[BinaryIO]:
-    folder.mkdir(parents=True, exist_ok=True)
-    descriptor, unfinished = tempfile.mkstemp(prefix=f".{name}.", dir=folder)
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            yield file
-            file.flush()
-            os.fsync(file.fileno())
-        Path(unfinished).replace(folder / name)
-    finally:
-        Path(unfinished).unlink(missing_ok=True)
 
 
 @contextlib.contextmanager

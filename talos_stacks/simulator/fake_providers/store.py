@@ -9,6 +9,7 @@ from typing import Any
 
 from talos_stacks.engine.locks import hold
 from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.utilities.files import replace_file
 
 State = dict[str, dict[str, Any]]
 REVOKED_CREDENTIALS = "revoked-credentials"
@@ -55,6 +56,5 @@ class Store:
         with hold(self._path.with_suffix(".lock")):
             state = self.read()
             yield state
-            temporary = self._path.with_suffix(".new")
-            temporary.write_text(json.dumps(state, sort_keys=True))  # with `indent`, json uses no C encoder
-            temporary.replace(self._path)
+            text = json.dumps(state, sort_keys=True)  # with `indent`, json uses no C encoder
+            replace_file(self._path, text, sync=False)

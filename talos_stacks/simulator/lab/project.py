@@ -40,6 +40,7 @@ from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.values import is_encrypted, short_key
+from talos_stacks.utilities.files import replace_file
 
 _SECRET_FORMATS = {
     "proxmoxApiToken": "lab@pve!talos={uuid}",
@@ -114,9 +115,7 @@ def _forget_changed_secrets(generated: dict[str, Any], source: Mapping[str, Any]
     for key, value in current.items():
         if before.get(key, value) != value and key not in _NOT_GENERATED:
             generated.pop(key, None)
-    temporary = record.with_suffix(".new")
-    temporary.write_text(json.dumps({encryption: current}))
-    temporary.replace(record)
+    replace_file(record, json.dumps({encryption: current}), sync=False)
 
 
 def _digest(value: object) -> str:
@@ -301,9 +300,7 @@ def _load(path: Path) -> dict[str, Any]:
 
 
 def _dump(value: Any, path: Path) -> None:
-    temporary = path.with_suffix(".new")
-    temporary.write_text(dump([value]), encoding="utf-8")
-    temporary.replace(path)
+    replace_file(path, dump([value]), sync=False)
 
 
 def main(arguments: list[str]) -> int:

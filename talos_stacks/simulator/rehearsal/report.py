@@ -4,7 +4,6 @@ import json
 import shlex
 import shutil
 import sys
-import tempfile
 import textwrap
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -21,6 +20,7 @@ from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome
 from talos_stacks.simulator.rehearsal.replay import History
 from talos_stacks.simulator.run import Run
+from talos_stacks.utilities.files import PRIVATE, replace_file
 
 CREDENTIALS = ("kubeconfig", "talosconfig")
 """The stack outputs that are written to files in the lab's folder."""
@@ -36,9 +36,8 @@ def write_credentials(run: Run) -> list[Path]:
     written = []
     for name in CREDENTIALS:
         if isinstance(outputs.get(name), str):
-            with tempfile.NamedTemporaryFile("w", dir=run.folder, delete=False) as file:  # a client may be reading
-                file.write(outputs[name])
-            written.append(Path(file.name).replace(run.folder / name))
+            replace_file(run.folder / name, outputs[name], mode=PRIVATE)  # a client may be reading
+            written.append(run.folder / name)
     return written
 
 

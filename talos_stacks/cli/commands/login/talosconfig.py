@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.project.user_config import hold_user_config, read_user_config
-from talos_stacks.cli.project.write_files import replace_file
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.utilities.files import PRIVATE, replace_file
 
 
 def default_path() -> Path:
@@ -28,7 +28,7 @@ def merge_context(path: Path, name: str, values: Mapping[str, Any]) -> None:
         keep_out_of_git(target)
         contexts = config.get("contexts") or {}
         context = {**(contexts.get(name) or {}), **values}  # keeps settings such as proxy-url
-        replace_file(target, dump([{**config, "context": name, "contexts": {**contexts, name: context}}]), mode=0o600)
+        replace_file(target, dump([{**config, "context": name, "contexts": {**contexts, name: context}}]), mode=PRIVATE)
 
 
 def _is_talosconfig(document: object) -> bool:

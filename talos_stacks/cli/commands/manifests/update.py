@@ -1,17 +1,24 @@
 """`talos-stacks manifests update`: render Helm charts to files, so that no other command needs Helm or the chart."""
 
 import argparse
-import os
 from pathlib import Path
 from tempfile import TemporaryDirectory
-
 from talos_stacks.cli.commands.manifests.charts import Charts
 from talos_stacks.cli.commands.manifests.helm import Helm
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
-from talos_stacks.engine.tools import HELM, ToolError, ensure_tool
+from talos_stacks.cli.options import Parsers
+from talos_stacks.cli.options import add_command
+from talos_stacks.cli.options import add_stack_option
+from talos_stacks.cli.options import resolve_project
+from talos_stacks.cli.options import selected_stacks
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import warn
+from talos_stacks.engine.tools import HELM
+from talos_stacks.engine.tools import ToolError
+from talos_stacks.engine.tools import ensure_tool
+from talos_stacks.utilities.files import replace_file
 
 _ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a preview
 then needs neither Helm nor network access. Only outdated charts are rendered again. Helm 4 is taken
@@ -58,7 +65,7 @@ def run(options: argparse.Namespace) -> int:
         for warning in stack.warnings:
             warn(str(stack.file.locate(warning)))
     for path, text in texts.items():
-        _write(path, text)
+        replace_file(path, text)
         print_result(f"rendered {path.relative_to(folder)}")
     for path in (path for stack in stacks for path in stack.obsolete_files()):
         path.unlink()
@@ -66,11 +73,3 @@ def run(options: argparse.Namespace) -> int:
     if not texts:
         print_result("all charts are up to date")
     return 0
-
-
-def _write(path: Path, text: str) -> None:
-    """Write a file atomically."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
-    temporary.write_text(text, encoding="utf-8", newline="\n")
-    temporary.replace(path)
