@@ -2,8 +2,8 @@
 
 import asyncio
 import re
-import time
 from collections.abc import Collection, Mapping
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urljoin
@@ -11,6 +11,7 @@ from urllib.parse import quote, urljoin
 from talos_stacks.clients.http_clients import async_client, provider_verification
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.rejected_logins import describe_rejection
+from talos_stacks.utilities.polling import poll
 
 _TIMEOUT = 20.0  # seconds, for each request
 NO_ROUTE = 595
@@ -140,24 +141,28 @@ class Client(JsonClient):
         await self.run_task(host, "POST", f"{path}/{action}", poll_interval, parameters)
         wanted = "running" if action == "start" else "stopped"
         seconds = _HA_SECONDS + int(parameters.get("timeout", 0))
-        deadline = time.monotonic() + seconds
-        while (status := await self.get(f"{path}/current"))["status"] != wanted:
-            if (status.get("ha") or {}).get("state") == "error":
+
+        async def read_status() -> str:
+            current = await self.get(f"{path}/current")
+            if current["status"] != wanted and (current.get("ha") or {}).get("state") == "error":
                 raise ProxmoxError(HTTPStatus.OK, f"HA has put VM {vm_id} into the state error")
-            if time.monotonic() > deadline:
-                raise ProxmoxError(HTTPStatus.OK, f"VM {vm_id} is still {status['status']} after {seconds} s")
-            await asyncio.sleep(poll_interval)
+            return str(current["status"])
+
+        status = await poll(read_status, until=lambda status: status == wanted, interval=poll_interval, timeout=seconds)
+        if status != wanted:
+            raise ProxmoxError(HTTPStatus.OK, f"VM {vm_id} is still {status} after {seconds} s")
 
     async def run_task(
         self, host: str, method: str, url_path: str, poll_interval: float, parameters: Mapping[str, str] | None = None
     ) -> None:
         """Send a request that starts a task on a host, and wait until the task has succeeded."""
         task = (await self._request_json(method, url_path, params=parameters))["data"]
-        deadline = time.monotonic() + _TASK_LIMIT
-        while (status := await self._task_status(host, task, poll_interval))["status"] == "running":
-            if time.monotonic() > deadline:
-                raise ProxmoxError(HTTPStatus.OK, f"the task {task} still runs after {_TASK_LIMIT / 3600:g} hours")
-            await asyncio.sleep(poll_interval)
+        read = partial(self._task_status, host, task, poll_interval)
+        status = await poll(
+            read, until=lambda it: it["status"] != "running", interval=poll_interval, timeout=_TASK_LIMIT
+        )
+        if status["status"] == "running":
+            raise ProxmoxError(HTTPStatus.OK, f"the task {task} still runs after {_TASK_LIMIT / 3600:g} hours")
         if not _TASK_SUCCESS.fullmatch(status["exitstatus"]):
             raise ProxmoxError(HTTPStatus.OK, f"{status['exitstatus']} (task {task})")
 

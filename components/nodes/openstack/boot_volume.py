@@ -1,9 +1,11 @@
 """Extend a server's boot volume through Cinder. The provider would replace the server for another size."""
 
 import asyncio
+from functools import partial
 from typing import Any
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.utilities.polling import poll
 
 ROOT_DEVICES = ("/dev/vda", "/dev/sda", "/dev/xvda")
 _IN_USE_VERSION = {"OpenStack-API-Version": "volume 3.42"}
@@ -42,8 +44,6 @@ async def _find(session: Session, server_id: str) -> str:
 
 
 async def _settled(session: Session, path: str) -> Any:
-    while True:
-        volume = (await session.get(session.volume_service, path, "show the boot volume"))["volume"]
-        if volume["status"] != "extending":
-            return volume
-        await asyncio.sleep(_POLL_INTERVAL)
+    show = partial(session.get, session.volume_service, path, "show the boot volume")
+    shown = await poll(show, until=lambda body: body["volume"]["status"] != "extending", interval=_POLL_INTERVAL)
+    return shown["volume"]

@@ -1,14 +1,18 @@
 """Read each VM once for all checks of an update, and again before a step changes it."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable
+from collections.abc import Callable
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
-
-from talos_stacks.clients.proxmox import Client, ProxmoxError
-from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
+from talos_stacks.clients.proxmox import Client
+from talos_stacks.clients.proxmox import ProxmoxError
+from talos_stacks.clients.proxmox_vm import ObservedVm
+from talos_stacks.clients.proxmox_vm import observe_vm
 from talos_stacks.core.once import Once
+from talos_stacks.utilities.polling import poll
 
 _CONCURRENCY = 10
 _BRIEF_TASKS = frozenset({"hastart", "hastop", "qmconfig", "qmstart", "qmstop", "resize"})
@@ -54,13 +58,12 @@ class Observations:
 
     async def now(self, vm_id: int) -> Observation:
         """Read a VM again. If it has only tasks that take seconds, wait for their end."""
-        for _ in range(_SETTLE_POLLS):
-            observation = await self._read(vm_id)
+
+        def is_settled(observation: Observation) -> bool:
             kinds = {task.kind for task in observation.vm.tasks} if observation.vm else set()
-            if not kinds or kinds - _BRIEF_TASKS:
-                break
-            await asyncio.sleep(POLL_INTERVAL)
-        return observation
+            return not kinds or not kinds <= _BRIEF_TASKS
+
+        return await poll(partial(self._read, vm_id), until=is_settled, interval=POLL_INTERVAL, attempts=_SETTLE_POLLS)
 
     async def _read(self, vm_id: int) -> Observation:
         client = await self._open_client()

@@ -1,12 +1,13 @@
 """Scaleway Instances and their types. All functions raise ScalewayError."""
 
-import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
+from talos_stacks.utilities.polling import poll
 
 _POLL_INTERVAL = 2.0  # seconds
 _POLLS = 150
@@ -67,7 +68,7 @@ async def list_servers(client: Client, zone: str, project: str) -> list[Scaleway
 
 async def get_server(client: Client, zone: str, server_id: str) -> ScalewayInstance | None:
     """Return an Instance, or None if it does not exist."""
-    body = await _poll(client, f"/instance/v1/zones/{zone}/servers/{server_id}", lambda _: True)
+    body = await _when_ready(client, f"/instance/v1/zones/{zone}/servers/{server_id}", lambda _: True)
     return _parse_server(body["server"]) if body else None
 
 
@@ -107,7 +108,7 @@ async def grow_volume(client: Client, zone: str, volume_id: str, size: int) -> N
 async def _wait_for_volume(
     client: Client, zone: str, volume_id: str, is_ready: Callable[[dict[str, Any]], bool]
 ) -> None:
-    if await _poll(client, f"/block/v1/zones/{zone}/volumes/{volume_id}", is_ready) is None:
+    if await _when_ready(client, f"/block/v1/zones/{zone}/volumes/{volume_id}", is_ready) is None:
         message = f"the volume {volume_id} does not exist in {zone}; run `talos-stacks up --refresh`"
         raise ScalewayError(HTTPStatus.NOT_FOUND, message)
 
@@ -115,7 +116,7 @@ async def _wait_for_volume(
 async def delete_server(client: Client, zone: str, server_id: str) -> None:
     """Delete an Instance and its root volume on block storage. Scaleway only detaches block storage volumes."""
     path = f"/instance/v1/zones/{zone}/servers/{server_id}"
-    body = await _poll(client, path, lambda body: body["server"]["state"] not in ("starting", "stopping"))
+    body = await _when_ready(client, path, lambda body: body["server"]["state"] not in ("starting", "stopping"))
     if body is None:
         return
     server = body["server"]
@@ -126,8 +127,8 @@ async def delete_server(client: Client, zone: str, server_id: str) -> None:
     volume_id = server["volumes"][_ROOT_SLOT]["id"]
     root = f"/block/v1/zones/{zone}/volumes/{volume_id}"
     try:
-        await _poll(client, path, lambda _: False)
-        if await _poll(client, root, lambda volume: volume["status"] == "available"):
+        await _when_ready(client, path, lambda _: False)
+        if await _when_ready(client, root, lambda volume: volume["status"] == "available"):
             await client.delete(root)
     except ScalewayError as error:
         # Once the Instance is gone, nothing leads a later run to the volume.
@@ -135,16 +136,14 @@ async def delete_server(client: Client, zone: str, server_id: str) -> None:
         raise ScalewayError(error.status, f"delete its root volume {volume_id} yourself: {cause}") from None
 
 
-async def _poll(client: Client, path: str, is_ready: Callable[[dict[str, Any]], bool]) -> dict[str, Any] | None:
+async def _when_ready(client: Client, path: str, is_ready: Callable[[dict[str, Any]], bool]) -> dict[str, Any] | None:
     """Return a resource once it is ready, or None once it is gone."""
-    for _ in range(_POLLS):
-        try:
-            body = await client.get(path)
-        except ScalewayError as error:
-            if error.status == HTTPStatus.NOT_FOUND:
-                return None
-            raise
-        if is_ready(body):
-            return body
-        await asyncio.sleep(_POLL_INTERVAL)
-    raise ScalewayError(None, f"{path} is still busy after {_POLLS * _POLL_INTERVAL:.0f} seconds")
+    try:
+        body = await poll(partial(client.get, path), until=is_ready, interval=_POLL_INTERVAL, attempts=_POLLS)
+    except ScalewayError as error:
+        if error.status == HTTPStatus.NOT_FOUND:
+            return None
+        raise
+    if not is_ready(body):
+        raise ScalewayError(None, f"{path} is still busy after {_POLLS * _POLL_INTERVAL:.0f} seconds")
+    return body

@@ -11,13 +11,15 @@ one ends, at least one of them sees the other.
 import asyncio
 import secrets
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Self
-
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.engine.ports.gateway import Gateway
+import operator
+from talos_stacks.utilities.polling import poll
 
 POLL_SECONDS = 3.0
 """How often a holder restores a missing lease or port."""
@@ -134,11 +136,13 @@ class Leases:
 
     async def wait_for_closing(self) -> bool:
         """Wait for a process that is closing the ports. Return False if it was killed and never finishes."""
-        for _ in range(_CLOSING_POLLS):
-            closing = [lease for lease in await self.others() if lease.kind is LeaseKind.CLOSING and lease.is_valid]
-            if not closing:
-                return True
-            await asyncio.sleep(POLL_SECONDS)
+
+        async def find_closing() -> list[Lease]:
+            return [lease for lease in await self.others() if lease.kind is LeaseKind.CLOSING and lease.is_valid]
+
+        closing = await poll(find_closing, until=operator.not_, interval=POLL_SECONDS, attempts=_CLOSING_POLLS)
+        if not closing:
+            return True
         await self.remove(closing)
         return False
 

@@ -6,16 +6,24 @@ It holds no data, because a node is configured only after its server is in the s
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
+from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urlencode
-
-from talos_stacks.clients.openstack import CloudError, Session, require_success
-from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
+from talos_stacks.clients.openstack import CloudError
+from talos_stacks.clients.openstack import Session
+from talos_stacks.clients.openstack import require_success
+from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.recovery.orphans import decrypted_config
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.platforms.clients import deployed_openstack_login, platform_client
+from talos_stacks.platforms.clients import deployed_openstack_login
+from talos_stacks.platforms.clients import platform_client
 from talos_stacks.project import PROJECT
-from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.state import Resource
+from talos_stacks.state import StateIndex
+from talos_stacks.state import StateResource
+from functools import partial
+from talos_stacks.utilities.polling import poll
 
 _SECRET_CONFIG = f"{PROJECT}:openstackSecret"
 _POLL_INTERVAL, _DELETE_TIMEOUT = 1.0, 300.0  # seconds
@@ -46,6 +54,10 @@ def delete_orphan(stack: PulumiStack, resource: Resource, state: StateIndex | No
     return "it existed in OpenStack and was deleted" if count else "it does not exist in OpenStack"
 
 
+def _is_deleted(server: Mapping[str, Any] | None) -> bool:
+    return not server or server["status"] == "SOFT_DELETED"
+
+
 async def _delete_servers(session: Session, group: str, name: str, known_ids: Collection[str]) -> int:
     """Delete the group's unknown servers with this name, and wait until they have released their port."""
     members = (await session.get("compute", f"/os-server-groups/{group}", "show the server group"))["server_group"]
@@ -55,8 +67,7 @@ async def _delete_servers(session: Session, group: str, name: str, known_ids: Co
         require_success(await session.call("compute", "DELETE", f"/servers/{server_id}"), "delete the server")
         try:
             async with asyncio.timeout(_DELETE_TIMEOUT):
-                while (server := await session.server(server_id)) and server["status"] != "SOFT_DELETED":
-                    await asyncio.sleep(_POLL_INTERVAL)
+                await poll(partial(session.server, server_id), until=_is_deleted, interval=_POLL_INTERVAL)
         except TimeoutError:
             raise CloudError(f"server {server_id} still exists {_DELETE_TIMEOUT:.0f} s after its deletion") from None
     return len(orphans)

@@ -7,18 +7,26 @@ a node is configured only after its VM is in the state.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
+from collections.abc import Mapping
 from typing import Any
-
-from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.clients.proxmox import Client
+from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
+from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.recovery.orphans import decrypted_config
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.machinery.values import get
-from talos_stacks.platforms.clients import deployed_proxmox_login, platform_client
-from talos_stacks.project import PROJECT, is_simulated
-from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.platforms.clients import deployed_proxmox_login
+from talos_stacks.platforms.clients import platform_client
+from talos_stacks.project import PROJECT
+from talos_stacks.project import is_simulated
+from talos_stacks.state import Resource
+from talos_stacks.state import StateIndex
+from talos_stacks.state import StateResource
 from talos_stacks.state.vm_uuids import known_uuids
+from functools import partial
+from talos_stacks.utilities.polling import poll
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
 _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
@@ -73,8 +81,8 @@ async def _delete(client: Client, inputs: Mapping[str, Any], older_uuids: Collec
     path = f"/nodes/{host}/qemu/{vm_id}"
     async with client, asyncio.timeout(_TIMEOUT):
         # The creation outlives Pulumi. Until the disks are copied, the VM has a lock, and no name, tags or pool.
-        while (guest := await client.find_guest(vm_id)) and guest.get("lock") == "create":
-            await asyncio.sleep(_POLL_INTERVAL)
+        find = partial(client.find_guest, vm_id)
+        guest = await poll(find, until=lambda it: not it or it.get("lock") != "create", interval=_POLL_INTERVAL)
         if not guest:
             return "it does not exist in Proxmox VE"
         is_in_place = (guest["type"], guest["node"], guest.get("pool")) == ("qemu", host, inputs["poolId"])

@@ -1,7 +1,9 @@
 """Start a new cluster from an etcd snapshot, or restore an existing one."""
 
 import asyncio
+import operator
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from functools import partial
 
 import yaml
 
@@ -28,6 +30,7 @@ from talos_stacks.lifecycle.health.quorum import majority
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError, UnreachableError
+from talos_stacks.utilities.polling import poll
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]
 """Returns a new stream of the plaintext snapshot."""
@@ -343,10 +346,6 @@ async def _wait_for_connection(
     if not await etcd.is_unreachable(client_pool, control_planes):
         return
     warn(wait_options.report, f"{UNREACHABLE}; waiting in case they reboot, otherwise {UNREACHABLE_HINT}")
-    clock = asyncio.get_running_loop().time
-    deadline = clock() + wait_options.timeout / 4
-    while clock() < deadline:
-        await asyncio.sleep(_PAUSE)
-        if not await etcd.is_unreachable(client_pool, control_planes):
-            return
-    raise UnreachableError(f"nothing was changed: {UNREACHABLE}; {UNREACHABLE_HINT}")
+    is_unreachable = partial(etcd.is_unreachable, client_pool, control_planes)
+    if await poll(is_unreachable, until=operator.not_, interval=_PAUSE, timeout=wait_options.timeout / 4):
+        raise UnreachableError(f"nothing was changed: {UNREACHABLE}; {UNREACHABLE_HINT}")
