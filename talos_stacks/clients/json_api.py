@@ -38,12 +38,7 @@ class JsonClient(ABC):
         server, credential = str(self._http.base_url), self._http.headers.get(self._credential_header)
         if credential and (rejection := find_rejection(server, credential)):
             raise self._error(HTTPStatus.UNAUTHORIZED, rejection, {})
-        try:
-            response = await self._send(method, path, **options)
-        except httpx.TimeoutException:
-            raise self._error(None, f"no response to {method} {path}", {}) from None
-        except (httpx.HTTPError, ssl.SSLError, OSError) as error:
-            raise self._error(None, str(error) or type(error).__name__, {}) from None
+        response = await self._exchange(method, path, **options)
         if response.is_success:
             return response
         body = _json_object(response) or {}
@@ -51,6 +46,15 @@ class JsonClient(ABC):
         if credential and response.status_code == HTTPStatus.UNAUTHORIZED:
             record_rejection(server, credential, str(message))
         raise self._error(response.status_code, str(message), body)
+
+    async def _exchange(self, method: str, path: str, **options: Any) -> httpx.Response:
+        """Return the response to a request, whatever its status."""
+        try:
+            return await self._send(method, path, **options)
+        except httpx.TimeoutException:
+            raise self._error(None, f"no response to {method} {path}", {}) from None
+        except (httpx.HTTPError, ssl.SSLError, OSError) as error:
+            raise self._error(None, str(error) or type(error).__name__, {}) from None
 
     async def _send(self, method: str, path: str, **options: Any) -> httpx.Response:
         """Send a request. Repeat a GET once if the server closes the connection, as it does with an idle one."""

@@ -1,13 +1,15 @@
 """The confirmation of `destroy` lists what Kubernetes created on the platform."""
 
+import ssl
 from argparse import Namespace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock, create_autospec
 
 import pytest
 
 from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import stackfile
+from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import kubernetes
 from talos_stacks.core import tokens
 from talos_stacks.state.host_outage import HostOutage
@@ -15,7 +17,7 @@ from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow
 
-DOWN = kubernetes.KubernetesProbeError("no connection")
+DOWN = KubernetesError("https://192.0.2.1:6443", None, "no connection")
 DEPLOYED = {"w": "192.0.2.9", "a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.3"}
 SERVICES = [
     {"metadata": {"namespace": "shop", "name": "web", "finalizers": ["service.kubernetes.io/load-balancer-cleanup"]}},
@@ -35,8 +37,10 @@ def confirmation(monkeypatch, capsys):
         monkeypatch.setattr(destroy.destroy_checks, "require_own_vms", lambda *_, **__: [])
         deployed = Mock(locations=DEPLOYED, role_of=lambda name: "worker" if name == "w" else "controlplane")
         monkeypatch.setattr(destroy.state, "from_resources", lambda *_: deployed)
-        monkeypatch.setattr(kubernetes, "Identity", Mock())
-        monkeypatch.setattr(kubernetes, "get", AsyncMock(side_effect=responses))
+        monkeypatch.setattr(
+            kubernetes.Identity, "of", lambda _: Mock(context=lambda: ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+        )
+        monkeypatch.setattr(Client, "get", create_autospec(Client.get, side_effect=responses))
         with pytest.raises(CliError, match="nothing was done"):
             destroy.run(Namespace(yes=False, delete_unchecked_vms=False))
         return capsys.readouterr().err.splitlines()
@@ -58,7 +62,8 @@ def test_any_control_plane_can_report_that_nothing_stays(confirmation):
 
 def test_control_planes_are_queried_at_their_deployed_addresses(confirmation):
     confirmation("staging", DOWN, DOWN, DOWN)
-    assert [call.args[0] for call in kubernetes.get.call_args_list] == ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
+    urls = [call.args[0]._url for call in Client.get.call_args_list]
+    assert urls == [f"https://192.0.2.{number}:6443" for number in (1, 2, 3)]
 
 
 def test_unreachable_cluster_gets_a_general_warning(confirmation):

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.clients.talos import TalosError, kubernetes
+from talos_stacks.clients.talos import TalosError
 
 
 class StepError(Exception):
@@ -17,7 +17,7 @@ class StepSkippedError(Exception):
     """The machines cannot run a step."""
 
 
-FAILURES = (StepError, TalosError, kubeapi.KubernetesError, kubernetes.KubernetesProbeError, ProxmoxError)
+FAILURES = (StepError, TalosError, kubeapi.KubernetesError, ProxmoxError)
 _POLL_INTERVAL = 0.5
 
 

@@ -1,16 +1,22 @@
 """Find what a cluster's controllers created on its platform. Pulumi does not delete these resources."""
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
+from collections.abc import Mapping
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
-
-from talos_stacks.cli.deployed import backend, state
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.clients.talos import CredentialsError, kubernetes
+from talos_stacks.clients.talos import CredentialsError
+from talos_stacks.clients.talos import kubernetes
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import address_map
 
 Objects = Sequence[Mapping[str, Any]]
 _CLOUD_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
@@ -39,11 +45,9 @@ async def _query(deployed: DeployedState) -> list[str] | None:
     for name, address in deployed.locations.items():
         if deployed.role_of(name) != "controlplane":
             continue
-        with suppress(kubernetes.KubernetesProbeError):
-            services, volumes = [
-                await kubernetes.get(address, context, f"/api/v1/{kind}", port=KUBERNETES_API_PORT, timeout=3)
-                for kind in ("services", "persistentvolumes")
-            ]
+        with suppress(KubernetesError):
+            async with Client(address_map.url(address, KUBERNETES_API_PORT), context, timeout=3) as api:
+                services, volumes = [await api.get(f"/api/v1/{kind}") for kind in ("services", "persistentvolumes")]
             return [*_load_balancers(services["items"]), *_volumes(volumes["items"])]
     return None
 

@@ -6,17 +6,34 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Any
+from typing import TYPE_CHECKING, Any, Self
 
 from talos_stacks.clients.http_clients import node_client
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.talos.api_transport import ApiTransport
 from talos_stacks.core.masking import masked_line
 
+if TYPE_CHECKING:
+    from talos_stacks.clients.talos.pool import Addressable, ClientPool
+
 _MAX_MESSAGE = 400  # characters
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 _ALARM_ERRORS = ("etcdserver: mvcc: database space exceeded", "etcdserver: corrupt cluster")
 _SCHEMA_ERROR = re.compile(r"(?<=\s)\.(\S+): (expected \w+|field not declared in schema)")
+_FAILED_CHECK = re.compile(r"^\[-\](\S+)", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Readiness:
+    """The result of /readyz. ``failing`` has the names of the failed checks."""
+
+    status: int
+    failing: tuple[str, ...]
+
+    @property
+    def ready(self) -> bool:
+        """Whether the API server is ready."""
+        return self.status == HTTPStatus.OK
 
 
 @dataclass(frozen=True)
@@ -81,15 +98,20 @@ class Client(JsonClient):
         super().__init__(node_client(ApiTransport(verify=context), base_url=url, timeout=timeout))
         self._url = url
 
+    @classmethod
+    async def of_node(cls, client_pool: "ClientPool", machine: "Addressable") -> Self:
+        """Return a client for a control plane's own API server. Raises TalosError and CredentialsError."""
+        context = await client_pool.kubernetes_context(machine)
+        return cls(client_pool.kubernetes_url(machine), context, timeout=client_pool.call_timeout)
+
+    async def readiness(self) -> Readiness:
+        """Query /readyz. Only a missing response is an error."""
+        response = await self._exchange("GET", "/readyz", params={"verbose": ""})
+        return Readiness(response.status_code, tuple(_FAILED_CHECK.findall(response.text)))
+
     async def ready(self) -> bool:
         """Return whether /readyz succeeds."""
-        try:
-            await self._request("GET", "/readyz")
-        except KubernetesError as error:
-            if error.status is None:
-                raise
-            return False
-        return True
+        return (await self.readiness()).ready
 
     async def get(self, path: str, **query: str) -> dict[str, Any]:
         """Read an object or a list."""

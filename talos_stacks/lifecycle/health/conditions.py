@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 
-from talos_stacks.clients.talos import address_map, kubernetes
+from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import (
     NO_RESPONSE,
@@ -261,30 +261,31 @@ def etcd_voter(peers: Sequence[Addressable]) -> Condition:
     return Condition("the node to be a voting etcd member", check)
 
 
-async def _query_readiness(client_pool: ClientPool, machine: Addressable) -> kubernetes.Readiness:
-    context, port = await client_pool.kubernetes_context(machine), client_pool.ports.kubernetes
-    return await kubernetes.readyz(str(machine.address), context, port=port, timeout=client_pool.call_timeout)
-
-
 async def is_api_server_failing(client_pool: ClientPool, machine: Addressable) -> bool | Unknown:
     """Return whether a control plane's API server answers that it is not ready, which makes the node unhealthy."""
+    from talos_stacks.clients.kubernetes.client import Client, KubernetesError  # not needed in a preview
+
     try:
-        return not (await _query_readiness(client_pool, machine)).ready
-    except (TalosError, CredentialsError, kubernetes.KubernetesProbeError) as error:
+        async with await Client.of_node(client_pool, machine) as api:
+            return not await api.ready()
+    except (TalosError, CredentialsError, KubernetesError) as error:
         return Unknown.from_error(error)
 
 
 async def _kubernetes_ready(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     """Query /readyz at the node's own address. If another API server answers in its place, ask that one."""
+    from talos_stacks.clients.kubernetes.client import Client, KubernetesError  # not needed in a preview
+
     hint = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
     try:
-        readiness = await _query_readiness(client_pool, machine)
+        async with await Client.of_node(client_pool, machine) as api:
+            readiness = await api.readiness()
         is_shared = address_map.shared_api_server(str(machine.address), client_pool.ports.kubernetes)
         if readiness.ready and is_shared and await is_missing_from_service(client_pool, machine):
             return Unmet("the node's API server is not an endpoint of the Service kubernetes", hint)
     except CredentialsError as error:
         return Unmet(str(error), hint)
-    except kubernetes.KubernetesProbeError as error:
+    except KubernetesError as error:
         client_pool.forget_kubernetes(machine)
         return Unmet(str(error), hint)
     if readiness.ready:

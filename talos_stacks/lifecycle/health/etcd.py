@@ -3,29 +3,44 @@
 import asyncio
 import contextlib
 import itertools
-from collections.abc import AsyncIterator, Collection, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import AsyncIterator
+from collections.abc import Collection
+from collections.abc import Sequence
+from dataclasses import dataclass
+from dataclasses import replace
 from urllib.parse import urlsplit
-
-from talos_stacks.clients.talos import https, kubernetes, stacked_etcd
+from talos_stacks.clients.talos import https
+from talos_stacks.clients.talos import stacked_etcd
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import (
-    NO_RESPONSE,
-    Code,
-    NotReady,
-    ProxiedError,
-    TalosError,
-    ignore_lost_connection,
-)
-from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
-from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos, is_leaving
+from talos_stacks.clients.talos.errors import NO_RESPONSE
+from talos_stacks.clients.talos.errors import Code
+from talos_stacks.clients.talos.errors import NotReady
+from talos_stacks.clients.talos.errors import ProxiedError
+from talos_stacks.clients.talos.errors import TalosError
+from talos_stacks.clients.talos.errors import ignore_lost_connection
+from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.clients.talos.models import EtcdStatus
+from talos_stacks.clients.talos.models import Service
+from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.clients.talos.pool import is_leaving
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health import clocks, installation, quorum
-from talos_stacks.lifecycle.health.conditions import Condition, Unmet, in_maintenance
-from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_command
-from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
+from talos_stacks.lifecycle.health import clocks
+from talos_stacks.lifecycle.health import installation
+from talos_stacks.lifecycle.health import quorum
+from talos_stacks.lifecycle.health.conditions import Condition
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.conditions import in_maintenance
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.members import NodeView
+from talos_stacks.lifecycle.health.members import rejoin_command
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import label
+from talos_stacks.lifecycle.health.polling import poll_until
+from talos_stacks.lifecycle.health.quorum import Decision
+from talos_stacks.lifecycle.health.quorum import MemberOperation
 from talos_stacks.lifecycle.health.service_images import JOIN_FAILURE
 
 DATA = "/var/lib/etcd/member/snap/db"
@@ -157,13 +172,12 @@ async def _unknown_view(client_pool: ClientPool, member: Addressable, known: Seq
 
 async def _has_kubeadm_node(client_pool: ClientPool, address: str, known: Sequence[NodeView]) -> bool:
     """Return whether a kubelet without Talos reports from this address, which this host may be unable to reach."""
-    from talos_stacks.clients.kubernetes.nodes import Node  # not needed in a preview
+    from talos_stacks.clients.kubernetes import Client, KubernetesError, Node  # not needed in a preview
 
-    port, timeout = client_pool.ports.kubernetes, client_pool.call_timeout
     for peer in (view for view in known if view.up):
-        with contextlib.suppress(TalosError, kubernetes.KubernetesProbeError):
-            context = await client_pool.kubernetes_context(peer)
-            listed = await kubernetes.get(peer.address, context, "/api/v1/nodes", port=port, timeout=timeout)
+        with contextlib.suppress(TalosError, KubernetesError):
+            async with await Client.of_node(client_pool, peer) as api:
+                listed = await api.get("/api/v1/nodes")
             nodes = map(Node.of, listed.get("items") or ())
             return any(node.is_foreign and node.is_reporting and address in node.addresses for node in nodes)
     return False

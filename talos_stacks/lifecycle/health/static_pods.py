@@ -13,7 +13,6 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from talos_stacks.clients.talos import kubernetes
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodStatusSpec
@@ -25,7 +24,7 @@ from talos_stacks.lifecycle.health.pulling import FailedPull
 from talos_stacks.lifecycle.health.unmet import Unmet
 
 _NAMESPACE = "kube-system"
-_MIRROR_PODS = f"/api/v1/namespaces/{_NAMESPACE}/pods?labelSelector=tier%3Dcontrol-plane&fieldSelector=spec.nodeName%3D"
+_PODS = f"/api/v1/namespaces/{_NAMESPACE}/pods"
 _PULL_FAILURES = ("ErrImagePull", "ImagePullBackOff")
 Json = Mapping[str, Any]
 
@@ -45,10 +44,9 @@ async def unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         else:
             return await _not_running(client, pod, own)
     node = running[pods[0].name].pod.removeprefix(f"{_NAMESPACE}/{pods[0].name}-")
-    try:
-        listed = await _get(client_pool, machine, _MIRROR_PODS + node)
-    except (kubernetes.KubernetesProbeError, CredentialsError) as error:
-        return _pod_unmet(client, pods[0], f"does not serve: {error}")
+    listed = await _list_mirror_pods(client_pool, machine, node)
+    if isinstance(listed, str):
+        return _pod_unmet(client, pods[0], f"does not serve: {listed}")
     mirrors = {f"{_NAMESPACE}/{item['metadata']['name']}": item for item in listed.get("items") or ()}
     for pod in pods:
         container = running[pod.name]
@@ -66,14 +64,16 @@ async def _has_stale_mirrors(client_pool: ClientPool, machine: Addressable) -> b
     return not has_node or bool(await etcd_alarms.active_alarms(client_pool, [machine]))
 
 
-async def _get(client_pool: ClientPool, machine: Addressable, path: str) -> Json:
-    context = await client_pool.kubernetes_context(machine)
+async def _list_mirror_pods(client_pool: ClientPool, machine: Addressable, node: str) -> Json | str:
+    """Return the list of a Node's mirror pods, or the reason why the node's API server does not serve it."""
+    from talos_stacks.clients import kubernetes  # not needed in a preview
+
     try:
-        port = client_pool.ports.kubernetes
-        return await kubernetes.get(str(machine.address), context, path, port=port, timeout=client_pool.call_timeout)
-    except kubernetes.KubernetesProbeError:
+        async with await kubernetes.Client.of_node(client_pool, machine) as api:
+            return await api.get(_PODS, labelSelector="tier=control-plane", fieldSelector=f"spec.nodeName={node}")
+    except (kubernetes.KubernetesError, CredentialsError) as error:
         client_pool.forget_kubernetes(machine)
-        raise
+        return str(error)
 
 
 def _mirror_problem(pod: DesiredPod, container: Container, mirror: Json | None) -> str:

@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from talos_stacks.clients.talos import Code, TalosError, decode, kubernetes
+from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.talos import Code, TalosError, decode
 from talos_stacks.clients.talos.pool import ClientPool
 from tests.clients.talos import machines
 
@@ -19,8 +20,8 @@ def pool_for(cluster, call_timeout=10):
 
 
 async def is_ready(client_pool, machine):
-    context = await client_pool.kubernetes_context(machine)
-    return (await kubernetes.readyz(machine.address, context, port=client_pool.ports.kubernetes, timeout=10)).ready
+    async with await Client.of_node(client_pool, machine) as api:
+        return await api.ready()
 
 
 async def test_the_stored_kubeconfig_is_used_while_talos_generates_a_key():

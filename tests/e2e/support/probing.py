@@ -2,18 +2,24 @@
 
 import asyncio
 import ssl
-from collections.abc import Awaitable, Callable, Coroutine
-from dataclasses import dataclass, field
+from collections.abc import Awaitable
+from collections.abc import Callable
+from collections.abc import Coroutine
+from dataclasses import dataclass
+from dataclasses import field
 from itertools import groupby
 from operator import itemgetter
 from typing import Any
 from urllib.parse import urlsplit
-
-from talos_stacks.clients.talos.kubernetes import Identity, KubernetesProbeError, readyz
+from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.pki import CURVE
 from tests.e2e.support.kubernetes_api import server_url
-from tests.e2e.support.runner import is_stopped, signal_ready
+from tests.e2e.support.runner import is_stopped
+from tests.e2e.support.runner import signal_ready
+from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import address_map
 
 INTERVAL, SLOW, TIMEOUT = 0.2, 1.0, 10.0  # seconds
 LEADERLESS = "only etcd is not ready"
@@ -70,11 +76,11 @@ async def repeat(action: Callable[[], Coroutine[Any, Any, None]], interval: floa
 async def _readyz_error(url: str, context: ssl.SSLContext) -> str:
     """Return why the API server is not ready, or an empty string."""
     server = urlsplit(url)
+    mapped = address_map.url(server.hostname or "", server.port or KUBERNETES_API_PORT)
     try:
-        response = await readyz(
-            server.hostname or "", context, port=server.port or KUBERNETES_API_PORT, timeout=TIMEOUT
-        )
-    except KubernetesProbeError as error:
+        async with Client(mapped, context, timeout=TIMEOUT) as api:
+            response = await api.readiness()
+    except KubernetesError as error:
         return str(error)
     if response.failing and {*response.failing} <= {"etcd", "etcd-readiness"}:
         return LEADERLESS

@@ -7,6 +7,7 @@ import pytest
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
+from talos_stacks.clients.kubernetes import client as kubernetes_client
 from talos_stacks.clients.talos import NotReady, kubernetes
 from talos_stacks.clients.talos.gen import resources_pb2
 from talos_stacks.lifecycle.health import polling
@@ -149,7 +150,7 @@ async def test_kubernetes_api_with_another_ca_is_not_trusted() -> None:
     async with machines.cluster() as cluster:
         other = Authority("kubernetes")
         cluster.machines[0].kubeconfig = machines.archive(machines.kubeconfig_text(other.pem, other.client()))
-        assert "certificate verification failed" in (await unmet(cluster)).seen
+        assert "certificate verify failed" in (await unmet(cluster)).seen
 
 
 async def test_hanging_node_times_out() -> None:
@@ -292,11 +293,11 @@ async def test_readyz_fails_on_non_http_server_and_closed_port() -> None:
     context = kubernetes.Identity(authority.pem, admin.crt, admin.key).context()
     server = await asyncio.start_server(noise, "127.7.0.1", 0, ssl=machines.server_context(authority, pair))
     async with server:
-        port = server.sockets[0].getsockname()[1]
-        with pytest.raises(kubernetes.KubernetesProbeError, match="invalid HTTP response"):
-            await kubernetes.readyz("127.7.0.1", context, port=port)
-    with pytest.raises(kubernetes.KubernetesProbeError, match="no connection to"):
-        await kubernetes.readyz("127.7.0.1", context, port=port)
+        url = f"https://127.7.0.1:{server.sockets[0].getsockname()[1]}"
+        with pytest.raises(kubernetes_client.KubernetesError, match=url):
+            await kubernetes_client.Client(url, context).readiness()
+    with pytest.raises(kubernetes_client.KubernetesError, match="connection attempts failed"):
+        await kubernetes_client.Client(url, context).readiness()
     assert context.verify_mode is ssl.CERT_REQUIRED
 
 

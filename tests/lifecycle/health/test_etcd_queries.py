@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.clients.talos.errors import EndpointError, ProxiedError
 from talos_stacks.clients.talos.models import Stage
@@ -59,7 +60,7 @@ async def test_running_kubeadm_member_that_the_stack_lacks_is_not_called_lost(me
     known = list(memory.control_planes)
     memory.add("master", "controlplane", has_talos=False)
     if evidence == "etcd port":
-        monkeypatch.setattr(etcd.kubernetes, "get", AsyncMock(side_effect=etcd.kubernetes.KubernetesProbeError("down")))
+        monkeypatch.setattr(Client, "get", AsyncMock(side_effect=KubernetesError("cp1", None, "down")))
         monkeypatch.setattr(etcd.https, "certificate", AsyncMock(return_value=b"certificate"))
     (doubt,) = EtcdCluster.of([*(await views(memory, known)).values()]).doubts()
     with pytest.raises(NotReady) as blocked:
