@@ -2,6 +2,7 @@
 
 import os
 import ssl
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache
@@ -41,19 +42,22 @@ def provider_verification(*, insecure: bool) -> ssl.SSLContext | bool:
 
     Clients share the context, so do not change it.
     """
-    if insecure:
-        return False
-    paths = ssl.get_default_verify_paths()
-    stores = tuple((path, Path(path).stat().st_mtime_ns) for path in (paths.cafile, paths.capath) if path)
-    return _load_cas(stores)
+    return False if insecure else _system_context(ssl.get_default_verify_paths())
 
 
 @lru_cache(maxsize=1)
-def _load_cas(stores: tuple[tuple[str, int], ...]) -> ssl.SSLContext:
-    """Load the system's CAs, which takes up to 0.1 s. ``stores`` has their paths and modification times."""
-    has_system_cas = bool(stores) or os.name == "nt"
-    # The Python of python.org finds no CAs on macOS, so it gets the bundle of httpx.
-    context = ssl.create_default_context() if has_system_cas else httpx.create_ssl_context(trust_env=False)
+def _system_context(_: ssl.DefaultVerifyPaths) -> ssl.SSLContext:
+    """Load the system's CAs, which takes up to 0.1 s, once for each value of SSL_CERT_FILE and SSL_CERT_DIR.
+
+    truststore asks the keychain of macOS. On Linux it would only read OpenSSL's files again for each connection.
+    """
+    if sys.platform == "darwin":
+        import truststore  # slow to import on macOS
+
+        context: ssl.SSLContext = truststore.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.set_default_verify_paths()
+    else:
+        context = ssl.create_default_context()
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 

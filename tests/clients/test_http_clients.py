@@ -1,5 +1,6 @@
 """The proxy rules and the CAs of all HTTP clients."""
 
+from types import SimpleNamespace
 import asyncio
 import ssl
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -90,7 +91,10 @@ def test_proxy_error_names_the_variable_without_its_password(get, scheme, proble
     assert "hunter2" not in str(raised.value)
 
 
-def test_every_client_trusts_the_systems_cas_and_skips_the_proxy_as_go_does(rejecting_proxy, tmp_path, monkeypatch):
+@pytest.mark.parametrize("system", ["linux", "darwin"])
+def test_every_client_trusts_the_systems_cas_and_skips_the_proxy_as_go_does(system, rejecting_proxy, tmp_path, monkeypatch):
+    """With ``darwin``, the clients go through truststore, which uses the store of the system that runs the test."""
+    monkeypatch.setattr("talos_stacks.clients.http_clients.sys", SimpleNamespace(platform=system))
     bundle, certificate = issue_server_certificate(tmp_path, "127.0.0.1")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate)
@@ -100,8 +104,10 @@ def test_every_client_trusts_the_systems_cas_and_skips_the_proxy_as_go_does(reje
     monkeypatch.setenv("ALL_PROXY", rejecting_proxy)
     monkeypatch.setenv("NO_PROXY", "fd00::/8")
     with serve_in_thread(server):
-        with pytest.raises(httpx.ConnectError, match="CERTIFICATE_VERIFY_FAILED"):
+        with pytest.raises(httpx.ConnectError, match="certificate"):
             get_async(url)
         monkeypatch.setenv("SSL_CERT_FILE", str(bundle))
         assert get_async(url).is_success and get_blocking(url).is_success
+        with pytest.raises(httpx.ConnectError, match="certificate"):
+            get_blocking(url.replace("127.0.0.1", "localhost"))
         assert asyncio.run(list_bucket(url, "region", "bucket", {"accessKey": "a", "secretKey": "b"})) == []

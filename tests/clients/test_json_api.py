@@ -19,10 +19,10 @@ def ca_file(tmp_path, monkeypatch):
     return file
 
 
-def test_cas_are_loaded_again_only_after_they_change(ca_file):
-    os.utime(ca_file, (0, 0))
+def test_cas_are_loaded_again_only_for_another_bundle(ca_file, monkeypatch):
     assert provider_verification(insecure=False) is provider_verification(insecure=False)
-    ca_file.write_bytes(new_ca("second").crt)
+    (other := ca_file.with_name("other.pem")).write_bytes(new_ca("second").crt)
+    monkeypatch.setenv("SSL_CERT_FILE", str(other))
     (trusted,) = provider_verification(insecure=False).get_ca_certs()
     assert trusted["subject"] == ((("organizationName", "second"),),)
 
