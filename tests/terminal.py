@@ -17,8 +17,7 @@ _ESCAPE_CODE = re.compile(r"\x1b\[\??[0-9;]*[A-Za-z]")
 _COLOR = re.compile(r"\x1b\[([0-9;]*)m")
 _REMNANT = re.compile(r"\x1b|\[[0-9]+(?:;[0-9]+)*m|\?\[[0-9;?]")
 """What is left of an escape code that was cut, or whose first character was replaced."""
-_CLIPPED = re.compile(r"\x1b\[\?7l.*?\x1b\[\?7h", re.DOTALL)
-"""The progress table turns off the terminal's wrapping."""
+_ERASE_LINE, _CURSOR_UP = "\x1b[2K", "\x1b[1A"
 _PATH = re.compile(r"(?<!\S)(?:/\S+|(?=\S{40})\S*/\S+)")
 """An absolute path, or a long relative one or URL."""
 _COMMAND = re.compile(r"^ *\(?`[^`]*`\S*$|(?:^ *|: |  )(?:\S*/)?talos-stacks (?: ?\S)+$")
@@ -78,7 +77,15 @@ def plain(text):
 
 def final_text(text):
     """Return what stays on the terminal: no escape codes, no frame of the progress table, and no overwritten line."""
-    return re.sub(r"(?m)^.*\r", "", _ESCAPE_CODE.sub("", _CLIPPED.sub("", text)))
+    lines = [""]
+    for part in re.split(f"(\n|{re.escape(_ERASE_LINE)}|{re.escape(_CURSOR_UP)})", text):
+        if part == "\n":
+            lines.append("")
+        elif part == _CURSOR_UP:
+            lines.pop()
+        else:
+            lines[-1] = "" if part == _ERASE_LINE else lines[-1] + part
+    return re.sub(r"(?m)^.*\r", "", _ESCAPE_CODE.sub("", "\n".join(lines)))
 
 
 def layout_problems(text):
@@ -86,7 +93,7 @@ def layout_problems(text):
     problems = [f"broken escape code: {line!r}" for line in plain(text).splitlines() if _REMNANT.search(line)]
     if _COLOR.findall(text)[-1:] not in ([], [""], ["0"]):
         problems.append("the last color is never reset")
-    for line in plain(_CLIPPED.sub("\n", text)).splitlines():
+    for line in plain(text).splitlines():
         if len(_PATH.sub("", _COMMAND.sub("", line)).rstrip()) > COLUMNS and not _SETTING.fullmatch(line):
             problems.append(f"{len(line)} columns: {line}")
     return list(dict.fromkeys(problems))

@@ -10,7 +10,7 @@ from tests.checkout import ROOT
 pytestmark = pytest.mark.slow
 
 SLOW = {"cryptography", "grpc", "grpclib", "httpx", "jinja2", "obstore", "pulumi", "pydantic", "ruamel", "yaml"}
-SLOW |= {"pulumi_openstack", "pulumi_proxmoxve", "pulumiverse_scaleway", "pulumiverse_talos"}
+SLOW |= {"pulumi_openstack", "pulumi_proxmoxve", "pulumiverse_scaleway", "pulumiverse_talos", "rich"}
 RENDERING = {"cryptography", "jinja2", "pydantic", "yaml"}
 COMMAND = "from talos_stacks.cli.main import import_commands; import_commands([{!r}])"
 ENTRY_POINTS = {
@@ -54,6 +54,12 @@ def test_building_every_parser_does_not_import_the_simulator() -> None:
     code = "from talos_stacks.cli.main import parser; parser(); import sys; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     assert "talos_stacks.cli.commands.rehearse" in modules and "talos_stacks.simulator" not in modules
+
+
+def test_command_that_makes_a_request_does_not_import_rich():
+    command = "lambda: print('Client' in dir(__import__('httpx')), 'rich' in sys.modules)"
+    code = f"import sys; from talos_stacks.pulumi_cli.console import entrypoint; entrypoint.run(lambda: {command})"
+    assert subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True) == "True False\n"
 
 
 def test_up_does_not_import_the_checks_of_earlier_stacks():

@@ -33,7 +33,6 @@ def test_problem_is_found(text):
         f"  log  {'/folder' * 12}",
         f"  resume with   talos-stacks {PROSE}--all",
         f"  `kubectl {PROSE}`.",
-        f"\x1b[?7l{PROSE}\x1b[?7h",
         f"{'x' * 50}\r{'x' * 50}",
     ],
 )
@@ -42,7 +41,7 @@ def test_commands_paths_and_redrawn_lines_are_accepted(text):
 
 
 def test_erased_lines_are_not_in_the_final_text():
-    assert final_text("a\n\r\x1b[Kclock\r\x1b[K\x1b[?7lrow\n\x1b[?7h\r\x1b[1A\x1b[J\x1b[1mb\x1b[0m\n") == "a\nb\n"
+    assert final_text("a\n\r\x1b[Kclock\r\x1b[Krow\n\r\x1b[2K\x1b[1A\x1b[2K\x1b[1mb\x1b[0m\n") == "a\nb\n"
 
 
 def test_both_streams_are_one_terminal():

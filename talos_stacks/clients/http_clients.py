@@ -1,12 +1,10 @@
 """Build HTTP clients that reach a server as Pulumi's providers do: with Go's proxy rules and the system's CAs."""
 
-import os
 import ssl
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache
-from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 import httpx

@@ -19,6 +19,14 @@ def tune_garbage_collector(threshold: int = 1_000_000) -> None:
     atexit.register(gc.freeze)
 
 
+def skip_httpx_command() -> None:
+    """Keep httpx from importing its own command, which takes 0.1 s wherever click and rich are installed.
+
+    httpx treats the failed import like a missing extra.
+    """
+    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]
+
+
 def complete_pulumi_sdk() -> None:
     """Define a name that the language host expects in the SDK, if this process is a Pulumi program.
 

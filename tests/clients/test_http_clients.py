@@ -1,9 +1,9 @@
 """The proxy rules and the CAs of all HTTP clients."""
 
-from types import SimpleNamespace
 import asyncio
 import ssl
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -92,7 +92,9 @@ def test_proxy_error_names_the_variable_without_its_password(get, scheme, proble
 
 
 @pytest.mark.parametrize("system", ["linux", "darwin"])
-def test_every_client_trusts_the_systems_cas_and_skips_the_proxy_as_go_does(system, rejecting_proxy, tmp_path, monkeypatch):
+def test_every_client_trusts_the_systems_cas_and_skips_the_proxy_as_go_does(
+    system, rejecting_proxy, tmp_path, monkeypatch
+):
     """With ``darwin``, the clients go through truststore, which uses the store of the system that runs the test."""
     monkeypatch.setattr("talos_stacks.clients.http_clients.sys", SimpleNamespace(platform=system))
     bundle, certificate = issue_server_certificate(tmp_path, "127.0.0.1")

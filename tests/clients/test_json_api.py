@@ -1,6 +1,5 @@
 """The TLS settings and retries of the platform clients."""
 
-import os
 import ssl
 
 import httpx

@@ -2,11 +2,13 @@
 
 import re
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
+from collections.abc import Mapping
+from collections.abc import Sequence
 from typing import Any
-
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.wrapping import terminal_size
+from talos_stacks.utilities.masking import mask
 
 _GAP = "  "
 
@@ -18,6 +20,7 @@ def format_table(rows: Sequence[Mapping[str, str]]) -> Iterator[str]:
     """
     if not rows:
         return
+    rows = [{name: mask(cell) for name, cell in row.items()} for row in rows]  # or a width would tell a secret's length
     widths = {name: max(len(heading(name)), *(len(row[name]) for row in rows)) for name in rows[0]}
     for index, names in enumerate(_fit_columns(widths)):
         if index:

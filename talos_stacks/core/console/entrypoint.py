@@ -14,6 +14,7 @@ from talos_stacks.core.masking import masked_streams
 from talos_stacks.core.process import DEBUG_VARIABLE
 from talos_stacks.core.process import tune_garbage_collector
 import io
+from talos_stacks.utilities.process import skip_httpx_command
 
 Command: TypeAlias = Callable[[], int]
 INTERRUPTED = 130
@@ -27,6 +28,7 @@ def run(load: Callable[[], Command]) -> int:
     silently. Any other error, such as a full disk, returns 1 with a short message. Its output is masked.
     """
     tune_garbage_collector()
+    skip_httpx_command()
     if sys.stderr is None:
         sys.stderr = open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115, PTH123 - open until the process exits
     if sys.stdout is None:

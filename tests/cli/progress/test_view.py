@@ -10,19 +10,25 @@ import os
 import re
 from pathlib import Path
 from types import SimpleNamespace
-
 import pytest
-
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.cli.output.progress import View, follow
+from talos_stacks.cli.output.progress import View
+from talos_stacks.cli.output.progress import follow
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
-from talos_stacks.cli.output.progress.rows import Progress, Row
+from talos_stacks.cli.output.progress.rows import Progress
+from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import wrap
-from talos_stacks.core.progress import activity, importing, still_waiting
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.core.progress import activity
+from talos_stacks.core.progress import importing
+from talos_stacks.core.progress import still_waiting
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.lifecycle.rollout.steps import RolloutStep
+from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.utilities.masking import add_secrets
+from tests.terminal import final_text
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()
 STEPS = b"".join(line for line in EVENTS.splitlines(keepends=True) if not re.search(b'"(error|warning)"', line))
@@ -31,16 +37,18 @@ STEP = {"metadata": {"op": "update", "urn": URN, "new": {"inputs": {"version": "
 
 
 class Terminal(io.TextIOBase):
-    """An ASCII terminal that applies the view's control sequences. ``rows`` includes those that have scrolled away."""
-
-    encoding = "ascii"
+    """A terminal that applies the view's control sequences. ``rows`` includes those that have scrolled away."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, columns: int, lines: int) -> None:
-        self.rows: list[str] = []
+        self.written = ""
         self._lines = lines
         monkeypatch.setenv("TERM", "xterm")
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setattr(os, "get_terminal_size", lambda _: os.terminal_size((columns, lines)))
+
+    @property
+    def rows(self) -> list[str]:
+        return final_text(self.written).splitlines()
 
     @property
     def text(self) -> str:
@@ -53,11 +61,8 @@ class Terminal(io.TextIOBase):
         return 1
 
     def write(self, text: str) -> int:
-        drawn = re.fullmatch(r"\r(?:\x1b\[(\d+)A)?\x1b\[J([^\x1b]*)\x1b\[\?7l([^\x1b]*)\x1b\[\?7h", text)
-        assert drawn and text.isascii(), text
-        up = int(drawn[1] or 0)
-        assert up < self._lines, "the cursor cannot reach rows that have scrolled away"
-        self.rows[len(self.rows) - up :] = (drawn[2] + drawn[3]).splitlines()
+        assert text.count("\x1b[1A") < self._lines, "the cursor cannot reach rows that have scrolled away"
+        self.written += text
         return len(text)
 
 
@@ -187,7 +192,7 @@ def test_live_table_fits_and_leaves_only_the_result(
             shown.add(terminal.text)
         view.refresh(is_last=True)
     assert any(re.search(r"controlplane-01 +\d:\d\d upgrad", row) for row in shown) is (lines > 2)
-    assert terminal.text == "warning: caf? ?[31m t-controlplane-01 runs Talos v1.13.10, reconfigured"
+    assert terminal.text == "warning: caf\u00e9 ?[31m t-controlplane-01 runs Talos v1.13.10, reconfigured"
 
 
 @pytest.mark.parametrize("columns", [80, 50])
@@ -200,6 +205,19 @@ def test_wait_keeps_its_whole_reason_among_many_nodes(columns: int, monkeypatch:
     View(log, terminal, verbose=False, brief=False).refresh()
     assert f"waiting for {condition}; last seen: 2 OSDs are down" in terminal.text
     assert max(map(len, terminal.rows)) < columns and len(terminal.rows) < 23
+
+
+@pytest.mark.parametrize("columns", [30, 200])
+def test_live_table_masks_a_secret_before_it_wraps_and_reads_no_markup(columns, monkeypatch):
+    secret = f"correct horse {'battery' * 6}"
+    add_secrets([secret])
+    terminal = Terminal(monkeypatch, columns, 24)
+    display = LiveDisplay(terminal, brief=False)
+    display.refresh([Row("w1", done=[f"[/bold] :smile: {secret}"])], secret, 0)
+    display.print(f"[red]{secret}")
+    assert terminal.text == "[red][secret] w1 [/bold] :smile: [secret] 0:00 [secret]"
+    assert not re.search("horse|battery", terminal.written)
+    assert terminal.written.rfind("\x1b[?25h") > terminal.written.rfind("\x1b[?25l"), "the cursor is hidden"
 
 
 def test_only_a_terminal_gets_wrapped_lines_and_commands_stay_whole(monkeypatch: pytest.MonkeyPatch) -> None:

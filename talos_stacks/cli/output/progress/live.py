@@ -3,14 +3,21 @@
 import textwrap
 from collections.abc import Sequence
 from typing import IO
-
 from talos_stacks.cli.output.html_report import format_duration
-from talos_stacks.cli.output.progress.rows import Row, name_width
-from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.cli.output.progress.rows import name_width
+from talos_stacks.cli.output.terminal import printable
 from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.wrapping import terminal_size, wrap
+from talos_stacks.core.console.wrapping import terminal_size
+from talos_stacks.core.console.wrapping import wrap
+from typing import Literal
+from rich.console import Console
+from rich.console import Group
+from rich.live import Live
+from rich.text import Text
+from talos_stacks.cli.output.terminal import supports_color
+from talos_stacks.utilities.masking import mask
 
-_NO_WRAP, _WRAP, _ERASE_BELOW = "\x1b[?7l", "\x1b[?7h", "\x1b[J"
 _INDENT = "    "
 _MIN_WIDTH = 16
 _OTHER_ROWS = 4
@@ -21,49 +28,50 @@ class LiveDisplay:
     """Keeps the table below the printed lines. If ``brief``, the table disappears at the end.
 
     The terminal is in its normal mode after every write, so a killed or suspended process leaves nothing to restore.
+    rich gets only ``Text`` objects, in which it reads no markup. They are masked, because it may cut or split a secret.
     """
 
     def __init__(self, stream: IO[str], *, brief: bool) -> None:
         self._stream, self._brief = stream, brief
-        self._frame: list[str] = []
+        self._frame: list[Text] = []
+        colors: Literal["standard"] | None = "standard" if supports_color(stream) else None
+        self._console = Console(file=stream, force_terminal=True, force_interactive=True, color_system=colors)
+        self._console.size = terminal_size(stream)
+        self._live = Live(console=self._console, auto_refresh=False, redirect_stdout=False, redirect_stderr=False)
+        self._live.start()
+        self._console.show_cursor()
 
     def print(self, line: str) -> None:
         """Print a line above the table."""
-        self._draw(self._frame, above=f"{address_hints(line)}\n")
+        self._console.print(Text.from_ansi(address_hints(mask(line))), soft_wrap=True)
 
     def observe(self, text: str, elapsed: float) -> None:
         """Do nothing, because the next refresh shows the node's new state."""
 
     def refresh(self, rows: Sequence[Row], activity: str, elapsed: float) -> None:
         """Redraw the table so that it fits the terminal. Busy nodes get their lines first."""
-        columns, lines = terminal_size(self._stream)
+        self._console.size = columns, lines = terminal_size(self._stream)
         shown = _select(rows, elapsed, columns, lines - _OTHER_ROWS)
-        frame = [self._cell(line, _color(row)) for row in rows for line in shown.get(row.name, ())]
+        frame = [Text(line, _color(row)) for row in rows for line in shown.get(row.name, ())]
         footer = _wrap(f"{len(rows) - len(shown)} more", columns, 1) if len(shown) < len(rows) else []
         status = f"{format_duration(elapsed)}  {'' if any(row.current for row in rows) else activity}"
         footer += _wrap(status, columns, max(lines - _OTHER_ROWS - len(frame), 0) + 1)
-        frame += [self._cell(line, "dim") for line in footer]
+        frame += [Text(line, "dim") for line in footer]
         frame = frame[-max(lines - 1, 1) :]
         if frame != self._frame:
-            self._draw(frame)
+            self._frame = frame
+            # The empty line is for the cursor. A line with wide characters is cut, so that the table keeps its height.
+            self._live.update(Text("\n", no_wrap=True, overflow="crop").join([*frame, Text()]), refresh=True)
 
     def finish(self, rows: Sequence[Row]) -> None:
         """Replace the table with the finished steps of each node."""
         changed = [] if self._brief else [row for row in rows if row.done]
         width = name_width(row.name for row in changed)
+        self._live.update(Group())
+        self._live.stop()
         table = "".join(f"{_INDENT}{row.name:{width}}  {', '.join(row.done)}\n" for row in changed)
-        self._draw([], above=wrap(printable(table), self._stream, hanging=len(_INDENT)))
-
-    def _cell(self, text: str, color: str) -> str:
-        return colorize(printable(text), color, self._stream)
-
-    def _draw(self, frame: list[str], above: str = "") -> None:
-        """Replace the frame. Its lines must not wrap, even with wide characters, or it could not be erased."""
-        up = f"\x1b[{len(self._frame)}A" if self._frame else ""
-        rows = "".join(f"{row}\n" for row in frame)
-        self._stream.write(f"\r{up}{_ERASE_BELOW}{above}{_NO_WRAP}{rows}{_WRAP}")
+        self._stream.write(wrap(printable(mask(table)), self._stream, hanging=len(_INDENT)))
         self._stream.flush()
-        self._frame = frame
 
 
 def _select(rows: Sequence[Row], elapsed: float, columns: int, free_lines: int) -> dict[str, list[str]]:
@@ -71,7 +79,7 @@ def _select(rows: Sequence[Row], elapsed: float, columns: int, free_lines: int) 
     width = min(name_width(row.name for row in rows), columns // 2)
     shown: dict[str, list[str]] = {}
     for row in sorted(rows, key=lambda row: (not row.current, not row.unfinished, not row.queued)):
-        text = f"{_cut_start(row.name, columns // 2):{width}}  {_describe(row, elapsed)}"
+        text = f"{_cut_start(mask(row.name), columns // 2):{width}}  {_describe(row, elapsed)}"
         lines = _wrap(text, columns, None if shown else max(free_lines, 1))
         if len(lines) > free_lines:
             break
@@ -83,7 +91,7 @@ def _select(rows: Sequence[Row], elapsed: float, columns: int, free_lines: int) 
 def _wrap(text: str, columns: int, max_lines: int | None) -> list[str]:
     """Wrap between words. Only a word that is longer than a line is broken, because the terminal would cut it off."""
     return textwrap.wrap(
-        text,
+        printable(mask(text)),
         max(columns - 1, _MIN_WIDTH),
         initial_indent=_INDENT,
         subsequent_indent=_INDENT * 2,

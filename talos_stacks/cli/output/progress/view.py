@@ -7,11 +7,10 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from typing import IO
+from typing import IO, TYPE_CHECKING
 
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.progress.engine_output import EngineOutput, Notice
-from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row, name_width
 from talos_stacks.cli.output.terminal import colorize, printable
@@ -19,6 +18,9 @@ from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.private_keys import redact_keys
 from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+
+if TYPE_CHECKING:
+    from talos_stacks.cli.output.progress.live import LiveDisplay
 
 _REFRESH_SECONDS = 0.2
 
@@ -30,8 +32,11 @@ class View:
         self, events: IO[bytes], stream: IO[str], *, verbose: bool, brief: bool, plan: RolloutPlan | None = None
     ) -> None:
         self._events, self._stream, self._verbose, self._brief = events, stream, verbose, brief
-        is_live = stream.isatty() and os.environ.get("TERM") != "dumb" and not verbose
-        self._display = (LiveDisplay if is_live else PlainDisplay)(stream, brief=brief)
+        self._display: LiveDisplay | PlainDisplay = PlainDisplay(stream, brief=brief)
+        if stream.isatty() and os.environ.get("TERM") != "dumb" and not verbose:
+            from talos_stacks.cli.output.progress import live  # rich takes 50 ms to import
+
+            self._display = live.LiveDisplay(stream, brief=brief)
         self._output, self._progress = EngineOutput(), Progress(plan)
         self._partial_event = b""
         self._started = time.monotonic()
