@@ -5,9 +5,9 @@ import re
 import sys
 import tomllib
 from functools import cache
-from graphlib import CycleError
-from graphlib import TopologicalSorter
+from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
+
 import grimp
 import pytest
 

@@ -58,7 +58,7 @@ def test_building_every_parser_does_not_import_the_simulator() -> None:
 
 def test_command_that_makes_a_request_does_not_import_rich():
     command = "lambda: print('Client' in dir(__import__('httpx')), 'rich' in sys.modules)"
-    code = f"import sys; from talos_stacks.pulumi_cli.console import entrypoint; entrypoint.run(lambda: {command})"
+    code = f"import sys; from talos_stacks.core.console import entrypoint; entrypoint.run(lambda: {command})"
     assert subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True) == "True False\n"
 
 

@@ -1,31 +1,58 @@
-"""Check the types of the values that an import reads from another tool's JSON or YAML."""
+"""Check the types of the values that an import reads from another tool's JSON or YAML, with pydantic."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cache
+from types import GenericAlias
 from typing import Any
+
+from pydantic import ConfigDict, TypeAdapter, ValidationError, create_model
 
 from talos_stacks.findings import Path
 
 Shape = Any
-"""``str``, ``int``, ``object`` for anything, a list of one shape, or a dict of shapes by key.
-
-A key that ends in ``!`` is required, ``*`` stands for every key, and keys that are not listed are ignored.
-An optional value may be null, unless it is a number.
-"""
-_NAMES = {str: "a string", int: "a number", list: "a list", dict: "a map"}
+"""A type that pydantic can validate."""
+_CONFIG = ConfigDict(strict=True, defer_build=True)  # most commands validate none of the shapes
+_PROBLEMS = {"string_type": "is not a string", "int_type": "is not a number", "list_type": "is not a list"}
 
 
-def shape_errors(value: object, shape: Shape, path: Path = ()) -> Iterator[tuple[Path, str]]:
+@dataclass(frozen=True)
+class Required:
+    """Marks a key of a ``record`` that must have a value."""
+
+    shape: Shape
+
+
+def record(**keys: Shape) -> Shape:
+    """Return the model of a map, whose other keys are ignored. An optional value may be null, unless it is a number."""
+    fields: dict[str, Any] = {}
+    for key, shape in keys.items():
+        if isinstance(shape, Required):
+            fields[key] = shape.shape, ...
+        else:
+            fields[key] = shape if shape is int else shape | None, None
+    return create_model("Record", __config__=_CONFIG, **fields)
+
+
+def list_of(shape: Shape) -> Shape:
+    """Return ``list[shape]``, which a type checker accepts only for a class with a name."""
+    return GenericAlias(list, shape)
+
+
+def shape_errors(value: object, shape: Shape) -> Iterator[tuple[Path, str]]:
     """Yield the path and the problem of each value that does not have its shape. No value is quoted."""
-    kind = shape if isinstance(shape, type) else type(shape)
-    if not isinstance(value, kind):
-        yield path, f"is not {_NAMES[kind]}"
-    elif isinstance(shape, list) and isinstance(value, list):
-        for index, item in enumerate(value):
-            yield from shape_errors(item, shape[0], (*path, index))
-    elif isinstance(shape, dict) and isinstance(value, Mapping):
-        for name, part in shape.items():
-            for key in value if name == "*" else (name.removesuffix("!"),):
-                if value.get(key) is not None or (part is int and key in value):
-                    yield from shape_errors(value[key], part, (*path, key))
-                elif name.endswith("!"):
-                    yield (*path, key), "is missing"
+    try:
+        _adapter(shape).validate_python(value)
+    except ValidationError as error:
+        for problem in error.errors():
+            path = problem["loc"]
+            is_null_key = problem["input"] is None and path and isinstance(path[-1], str)
+            if problem["type"] == "missing" or (is_null_key and problem["type"] != "int_type"):
+                yield path, "is missing"
+            else:
+                yield path, _PROBLEMS.get(problem["type"], "is not a map")
+
+
+@cache
+def _adapter(shape: Shape) -> TypeAdapter[Any]:
+    return TypeAdapter(shape)

@@ -7,20 +7,16 @@ import json
 import os
 import re
 import sys
-from collections.abc import Iterable
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+
 from talos_stacks.core import limits
 from talos_stacks.findings import FindingsError
-from talos_stacks.project import DATA
-from talos_stacks.project import LOCK_FILE
-from talos_stacks.project.files import is_linked
-from talos_stacks.project.files import read_file
-from talos_stacks.project.lock import digest
-from talos_stacks.project.lock import file_history
-from talos_stacks.project.lock import read_lock
+from talos_stacks.project import DATA, LOCK_FILE
+from talos_stacks.project.files import is_linked, read_file
+from talos_stacks.project.lock import digest, file_history, read_lock
 from talos_stacks.project.release import installed_release
 from talos_stacks.utilities.files import replace_file
 

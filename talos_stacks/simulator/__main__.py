@@ -1,7 +1,9 @@
 """Entry point of ``talos-stacks-lab``."""
 
 import sys
+
 from talos_stacks.core.console import entrypoint
+
 
 def _load() -> entrypoint.Command:
     from talos_stacks.simulator.cli import main

@@ -3,21 +3,18 @@
 import os
 from pathlib import Path
 from typing import Any
+
 import pulumi
 import pytest
 from talos_stacks.components.state.previous import StateReader
-from talos_stacks import MachineSecrets
-from talos_stacks import MachineSecretsArgs
+
+from talos_stacks import MachineSecrets, MachineSecretsArgs
 from talos_stacks.core import tokens
-from talos_stacks.machinery import generate_secrets
-from talos_stacks.machinery import read_secrets_yaml
+from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from tests.components.mocked import requests
-from tests.components.mocked import run_program
+from tests.components.mocked import requests, run_program
 from tests.components.options import cluster
-from tests.migration.kubeadm.fake_pki import TOKEN
-from tests.migration.kubeadm.fake_pki import pki
-from tests.migration.kubeadm.fake_pki import write
+from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 
 pytestmark = pytest.mark.slow
 

@@ -4,7 +4,6 @@ import os
 import stat
 
 import pytest
-
 from talos_stacks.utilities.files import PRIVATE, replace_file, replacing
 
 

@@ -3,7 +3,6 @@
 from unittest.mock import AsyncMock
 
 import pytest
-
 from talos_stacks.utilities.polling import poll
 
 

@@ -1,18 +1,16 @@
 """Read each VM once for all checks of an update, and again before a step changes it."""
 
 import asyncio
-from collections.abc import Awaitable
-from collections.abc import Callable
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
-from talos_stacks.clients.proxmox import Client
-from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.clients.proxmox_vm import observe_vm
-from talos_stacks.core.once import Once
+
 from talos_stacks.utilities.polling import poll
+
+from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
+from talos_stacks.core.once import Once
 
 _CONCURRENCY = 10
 _BRIEF_TASKS = frozenset({"hastart", "hastop", "qmconfig", "qmstart", "qmstop", "resize"})

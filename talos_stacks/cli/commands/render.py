@@ -2,52 +2,38 @@
 
 import argparse
 import json
-from collections.abc import Callable
-from collections.abc import Iterable
-from collections.abc import Iterator
+import signal
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
-from functools import cache
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
-from talos_stacks.cli.configs.render_output import FINAL
-from talos_stacks.cli.configs.render_output import MANIFEST
-from talos_stacks.cli.configs.render_output import ORIGINS
-from talos_stacks.cli.configs.render_output import SECRETS
-from talos_stacks.cli.configs.render_output import Rendering
-from talos_stacks.cli.configs.render_output import write
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
-from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE
-from talos_stacks.cli.configs.secrets_file import SECRETS_FILE
-from talos_stacks.cli.configs.secrets_file import format_objects
-from talos_stacks.cli.configs.secrets_file import format_secrets
+
+from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
+from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
-from talos_stacks.cli.options import add_node_option
-from talos_stacks.cli.options import add_output_option
-from talos_stacks.cli.options import add_stack_option
-from talos_stacks.cli.options import resolve_project
-from talos_stacks.cli.options import selected_stacks
-from talos_stacks.cli.output.terminal import print_json
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.output.terminal import warn
+from talos_stacks.cli.options import (
+    Parsers,
+    add_command,
+    add_node_option,
+    add_output_option,
+    add_stack_option,
+    resolve_project,
+    selected_stacks,
+)
+from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core import terminal_clock
 from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
-from talos_stacks.machineconfig.placeholder import placeholder_bundle
-from talos_stacks.machineconfig.placeholder import with_all_markers
+from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.machineconfig.provenance.origins import SectionOrigins
-from talos_stacks.machineconfig.provenance.origins import origins_table
-from talos_stacks.machineconfig.redaction import DocumentPath
-from talos_stacks.machineconfig.redaction import placeholder_paths
+from talos_stacks.machineconfig.provenance.origins import SectionOrigins, origins_table
+from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
 from talos_stacks.project.git_ignore import keep_out_of_git
-import signal
-from talos_stacks.utilities import terminal_clock
 
 _ABOUT = """Write each node's rendered patches and final machine config to a directory, and remove the obsolete files
 of an earlier rendering there. This needs no Pulumi, credentials or network access.

@@ -1,22 +1,17 @@
 """Find what a cluster's controllers created on its platform. Pulumi does not delete these resources."""
 
 import asyncio
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed import state
+
+from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.clients.talos import CredentialsError
-from talos_stacks.clients.talos import kubernetes
+from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.clients.talos import CredentialsError, address_map, kubernetes
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.talos import address_map
 
 Objects = Sequence[Mapping[str, Any]]
 _CLOUD_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"

@@ -2,13 +2,12 @@
 
 import re
 import sys
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
+
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.wrapping import terminal_size
-from talos_stacks.utilities.masking import mask
+from talos_stacks.core.masking import mask
 
 _GAP = "  "
 

@@ -5,16 +5,12 @@ import json
 import os
 import re
 import sys
-from collections.abc import Container
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import IO
+
 from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.text_encoding import as_utf8
-from talos_stacks.core.console.text_encoding import is_utf8
-from talos_stacks.core.console.wrapping import wrap
-from talos_stacks.core.console.wrapping import write_message
-from talos_stacks.core.masking import mask_json
-from talos_stacks.core.masking import unmasked
+from talos_stacks.core.console.wrapping import wrap, write_message
+from talos_stacks.core.masking import mask_json, unmasked
 from talos_stacks.core.trees import map_strings
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}

@@ -2,13 +2,13 @@
 
 import base64
 import ssl
-from dataclasses import dataclass
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
+
 import yaml
+
 from talos_stacks.clients.talos import tls
 from talos_stacks.clients.talos.errors import CredentialsError
-from talos_stacks.core.ports import KUBERNETES_API_PORT
 
 _SafeLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # every gate reads a kubeconfig of each control plane
 

@@ -1,20 +1,17 @@
 """Start and stop this project's commands without a traceback on Ctrl-C, a closed pipe or an unexpected error."""
 
 import contextlib
+import io
 import os
 import signal
 import sys
 import traceback
-from collections.abc import Callable
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TypeAlias
+
 from talos_stacks.core import terminal_clock
-from talos_stacks.core.console.text_encoding import use_utf8
 from talos_stacks.core.masking import masked_streams
-from talos_stacks.core.process import DEBUG_VARIABLE
-from talos_stacks.core.process import tune_garbage_collector
-import io
-from talos_stacks.utilities.process import skip_httpx_command
+from talos_stacks.core.process import DEBUG_VARIABLE, skip_httpx_command, tune_garbage_collector
 
 Command: TypeAlias = Callable[[], int]
 INTERRUPTED = 130

@@ -1,6 +1,7 @@
 """The plugin process that Pulumi starts: ``python -m talos_stacks.engine.plugin ENGINE_ADDRESS``."""
 
 import sys
+
 from talos_stacks.core.process import skip_httpx_command, tune_garbage_collector
 
 if __name__ == "__main__":

@@ -1,27 +1,22 @@
 """What ``port_forwards`` needs from the gateway of any platform."""
 
 import asyncio
-from abc import ABC
-from abc import abstractmethod
-from collections.abc import Collection
-from collections.abc import Iterable
-from contextlib import AbstractContextManager
-from contextlib import suppress
-from typing import ClassVar
-from typing import Self
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterable
+from contextlib import AbstractContextManager, suppress
+from functools import partial
+from typing import ClassVar, Self
+
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core import tokens
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.engine.stack import PulumiError
-from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.port_forwards import GatewayPort
-from functools import partial
 from talos_stacks.utilities.polling import poll
 
 _PROBE_SECONDS = 5.0

@@ -9,16 +9,16 @@ one ends, at least one of them sees the other.
 """
 
 import asyncio
+import operator
 import secrets
 import time
-from collections.abc import Collection
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Self
+
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.engine.ports.gateway import Gateway
-import operator
 from talos_stacks.utilities.polling import poll
 
 POLL_SECONDS = 3.0

@@ -6,23 +6,17 @@ It holds no data, because a node is configured only after its server is in the s
 """
 
 import asyncio
-from collections.abc import Collection
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
-from talos_stacks.clients.openstack import CloudError
-from talos_stacks.clients.openstack import Session
-from talos_stacks.clients.openstack import require_success
-from talos_stacks.engine.recovery.orphans import OrphanError
-from talos_stacks.engine.recovery.orphans import decrypted_config
+
+from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.platforms.clients import deployed_openstack_login
-from talos_stacks.platforms.clients import platform_client
+from talos_stacks.platforms.clients import deployed_openstack_login, platform_client
 from talos_stacks.project import PROJECT
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from functools import partial
+from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.utilities.polling import poll
 
 _SECRET_CONFIG = f"{PROJECT}:openstackSecret"

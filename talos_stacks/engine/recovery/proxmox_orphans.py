@@ -7,25 +7,19 @@ a node is configured only after its VM is in the state.
 """
 
 import asyncio
-from collections.abc import Collection
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Any
-from talos_stacks.clients.proxmox import Client
-from talos_stacks.clients.proxmox import ProxmoxError
+
+from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.engine.recovery.orphans import OrphanError
-from talos_stacks.engine.recovery.orphans import decrypted_config
+from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.machinery.values import get
-from talos_stacks.platforms.clients import deployed_proxmox_login
-from talos_stacks.platforms.clients import platform_client
-from talos_stacks.project import PROJECT
-from talos_stacks.project import is_simulated
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
+from talos_stacks.platforms.clients import deployed_proxmox_login, platform_client
+from talos_stacks.project import PROJECT, is_simulated
+from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.vm_uuids import known_uuids
-from functools import partial
 from talos_stacks.utilities.polling import poll
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds

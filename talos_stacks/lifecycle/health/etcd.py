@@ -3,44 +3,29 @@
 import asyncio
 import contextlib
 import itertools
-from collections.abc import AsyncIterator
-from collections.abc import Collection
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
+from collections.abc import AsyncIterator, Collection, Sequence
+from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
-from talos_stacks.clients.talos import https
-from talos_stacks.clients.talos import stacked_etcd
+
+from talos_stacks.clients.talos import https, stacked_etcd
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.clients.talos.errors import Code
-from talos_stacks.clients.talos.errors import NotReady
-from talos_stacks.clients.talos.errors import ProxiedError
-from talos_stacks.clients.talos.errors import TalosError
-from talos_stacks.clients.talos.errors import ignore_lost_connection
-from talos_stacks.clients.talos.models import EtcdMember
-from talos_stacks.clients.talos.models import EtcdStatus
-from talos_stacks.clients.talos.models import Service
-from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.clients.talos.pool import is_leaving
+from talos_stacks.clients.talos.errors import (
+    NO_RESPONSE,
+    Code,
+    NotReady,
+    ProxiedError,
+    TalosError,
+    ignore_lost_connection,
+)
+from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos, is_leaving
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health import clocks
-from talos_stacks.lifecycle.health import installation
-from talos_stacks.lifecycle.health import quorum
-from talos_stacks.lifecycle.health.conditions import Condition
-from talos_stacks.lifecycle.health.conditions import Unmet
-from talos_stacks.lifecycle.health.conditions import in_maintenance
-from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.members import NodeView
-from talos_stacks.lifecycle.health.members import rejoin_command
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.health.polling import poll_until
-from talos_stacks.lifecycle.health.quorum import Decision
-from talos_stacks.lifecycle.health.quorum import MemberOperation
+from talos_stacks.lifecycle.health import clocks, installation, quorum
+from talos_stacks.lifecycle.health.conditions import Condition, Unmet, in_maintenance
+from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_command
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
+from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
 from talos_stacks.lifecycle.health.service_images import JOIN_FAILURE
 
 DATA = "/var/lib/etcd/member/snap/db"

@@ -2,27 +2,22 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
-from collections.abc import Awaitable
-from collections.abc import Callable
-from collections.abc import Iterable
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import replace
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
+
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NotReady
-from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.pool import Ports
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health.conditions import API_RESPONDS
-from talos_stacks.lifecycle.health.conditions import IN_MAINTENANCE
-from talos_stacks.lifecycle.health.conditions import Condition
-from talos_stacks.lifecycle.health.conditions import Unmet
-from talos_stacks.lifecycle.health.conditions import first_unmet
-from talos_stacks.lifecycle.health.conditions import in_maintenance
+from talos_stacks.lifecycle.health.conditions import (
+    API_RESPONDS,
+    IN_MAINTENANCE,
+    Condition,
+    Unmet,
+    first_unmet,
+    in_maintenance,
+)
 from talos_stacks.lifecycle.health.shared_connections import share
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.utilities.polling import poll

@@ -2,26 +2,24 @@
 
 import contextlib
 import tempfile
-from collections.abc import Iterable
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
-from typing import Any
-from typing import BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import urlsplit
-from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY
-from talos_stacks.clients.object_store import describe_error
-from talos_stacks.clients.object_store import download_options
-from talos_stacks.clients.object_store import probe_options
-from talos_stacks.clients.object_store import upload_options
-from talos_stacks.clients.object_store import with_proxy_rules
+
+from talos_stacks.clients.object_store import (
+    UPLOAD_CONCURRENCY,
+    describe_error,
+    download_options,
+    probe_options,
+    upload_options,
+    with_proxy_rules,
+)
 from talos_stacks.core.pipeline import is_pipeline
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.utilities.files import PRIVATE
-from talos_stacks.utilities.files import ignore_folder
-from talos_stacks.utilities.files import replacing
+from talos_stacks.utilities.files import PRIVATE, ignore_folder, replacing
 
 if TYPE_CHECKING:
     from obstore.store import S3Store

@@ -22,6 +22,7 @@ from talos_stacks.migration.kubeadm.conversion_report import (
     node_patch,
 )
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, successor_name
+from talos_stacks.migration.kubeadm.object_shapes import WITH_KUBELET_ARGUMENTS
 from talos_stacks.migration.kubeadm.objects import Object, normalize_subnet
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 
@@ -114,7 +115,7 @@ def _convert_extra_args(existing: SourceCluster, out: ConversionBuilder) -> None
     for document in (*existing.all("InitConfiguration"), *existing.all("JoinConfiguration")):
         extra_args = (document.value.get("nodeRegistration") or {}).get("kubeletExtraArgs") or {}
         if not isinstance(extra_args, Mapping):
-            document.require({"nodeRegistration": {"kubeletExtraArgs": [{"name!": str}]}})
+            document.require(WITH_KUBELET_ARGUMENTS)
         pairs = (
             extra_args.items()
             if isinstance(extra_args, Mapping)

@@ -8,6 +8,7 @@ from typing import Any
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, node_patch
+from talos_stacks.migration.kubeadm.object_shapes import WITH_TAINT_EFFECTS
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank
@@ -192,7 +193,7 @@ def _convert_taints(node: Object, out: ConversionBuilder) -> None:
     custom = [dict(taint) for taint in _taints_of(node) if taint["key"] != _CONTROL_PLANE]
     if not custom:
         return
-    node.require({"spec": {"taints": [{"effect!": str}]}})
+    node.require(WITH_TAINT_EFFECTS)
     location, file = node.location("spec", "taints"), node_patch(successor_name(node, out))
     shown = ", ".join(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in custom)
     if is_control_plane(node):

@@ -112,7 +112,7 @@ def read_value(file: str, value: object) -> Iterator[Object]:
     if not isinstance(value, Mapping) or not value.get("kind"):
         return
     kind = str(value["kind"])
-    for shape in (ANY_OBJECT, SHAPES.get(kind, {})):
+    for shape in (ANY_OBJECT, SHAPES.get(kind, dict)):
         Object(file, value).require(shape)
     if kind.endswith("List") and isinstance(value.get("items"), list):
         for item in (entry for entry in value["items"] if isinstance(entry, Mapping)):

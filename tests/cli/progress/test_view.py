@@ -10,24 +10,20 @@ import os
 import re
 from pathlib import Path
 from types import SimpleNamespace
+
 import pytest
+
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.cli.output.progress import View
-from talos_stacks.cli.output.progress import follow
+from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
-from talos_stacks.cli.output.progress.rows import Progress
-from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.cli.output.progress.rows import Progress, Row
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import wrap
-from talos_stacks.core.progress import activity
-from talos_stacks.core.progress import importing
-from talos_stacks.core.progress import still_waiting
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan
-from talos_stacks.lifecycle.rollout.steps import RolloutStep
-from talos_stacks.lifecycle.rollout.steps import StepKind
-from talos_stacks.utilities.masking import add_secrets
+from talos_stacks.core.masking import add_secrets
+from talos_stacks.core.progress import activity, importing, still_waiting
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from tests.terminal import final_text
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()

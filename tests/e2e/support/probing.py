@@ -2,24 +2,20 @@
 
 import asyncio
 import ssl
-from collections.abc import Awaitable
-from collections.abc import Callable
-from collections.abc import Coroutine
-from dataclasses import dataclass
-from dataclasses import field
+from collections.abc import Awaitable, Callable, Coroutine
+from dataclasses import dataclass, field
 from itertools import groupby
 from operator import itemgetter
 from typing import Any
 from urllib.parse import urlsplit
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.pki import CURVE
 from tests.e2e.support.kubernetes_api import server_url
-from tests.e2e.support.runner import is_stopped
-from tests.e2e.support.runner import signal_ready
-from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.talos import address_map
+from tests.e2e.support.runner import is_stopped, signal_ready
 
 INTERVAL, SLOW, TIMEOUT = 0.2, 1.0, 10.0  # seconds
 LEADERLESS = "only etcd is not ready"

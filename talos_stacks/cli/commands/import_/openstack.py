@@ -12,16 +12,16 @@ from talos_stacks.cli.commands.import_.attributes import (
     volumes_blank,
     without_none,
 )
-from talos_stacks.migration.shapes import Shape
+from talos_stacks.migration.shapes import Shape, list_of, record
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 
 KIND = "openstack_compute_instance_v2"
-SHAPES: Shape = {
-    KIND: {"network": [{}], "block_device": [{}]},
-    "openstack_networking_port_v2": {"all_fixed_ips": [str], "fixed_ip": [{"subnet_id": str}]},
-    "openstack_networking_subnet_v2": {"id": str},
-    "openstack_compute_volume_attach_v2": {"volume_id": str},
+SHAPES: dict[str, Shape] = {
+    KIND: record(network=list_of(dict), block_device=list_of(dict)),
+    "openstack_networking_port_v2": record(all_fixed_ips=list_of(str), fixed_ip=list_of(record(subnet_id=str))),
+    "openstack_networking_subnet_v2": record(id=str),
+    "openstack_compute_volume_attach_v2": record(volume_id=str),
 }
 _URL = Blank("the URL of the identity service, such as https://cloud.example.net:5000/v3", "https://fill-in:5000/v3")
 _UNKNOWN = "0" * 32

@@ -17,24 +17,24 @@ from talos_stacks.cli.commands.import_.attributes import (
 )
 from talos_stacks.cli.commands.import_.proxmox_disks import disk_keys
 from talos_stacks.cli.commands.import_.proxmox_settings import VmSettings
-from talos_stacks.migration.shapes import Shape
+from talos_stacks.migration.shapes import Shape, list_of, record
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.platforms.proxmox.node import ScsiController, smbios_serial
 
 KIND = "proxmox_virtual_environment_vm"
-SHAPES: Shape = {
-    KIND: {
-        **{block: [{}] for block in ("cpu", "memory")},
-        **dict.fromkeys(("node_name", "scsi_hardware"), str),
-        "boot_order": [str],
-        "disk": [{"interface": str, "datastore_id": str, "cache": str, "serial": str}],
-        "network_device": [{"bridge": str}],
-        "smbios": [{}],
-        "initialization": [{"ip_config": [{"ipv4": [{"address": str}]}]}],
-        "hostpci": [{"mapping": str}],
-        "ipv4_addresses": [[str]],
-    }
+SHAPES: dict[str, Shape] = {
+    KIND: record(
+        **dict.fromkeys(("cpu", "memory", "smbios"), list_of(dict)),
+        node_name=str,
+        scsi_hardware=str,
+        boot_order=list_of(str),
+        disk=list_of(record(interface=str, datastore_id=str, cache=str, serial=str)),
+        network_device=list_of(record(bridge=str)),
+        initialization=list_of(record(ip_config=list_of(record(ipv4=list_of(record(address=str)))))),
+        hostpci=list_of(record(mapping=str)),
+        ipv4_addresses=list_of(list_of(str)),
+    )
 }
 _BIOS = "seabios"
 """The default firmware of a VM."""

@@ -10,11 +10,13 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.core import tokens
 from talos_stacks.core.trees import walk
-from talos_stacks.migration.shapes import Shape, shape_errors
+from talos_stacks.migration.shapes import Required, list_of, record, shape_errors
 from talos_stacks.state import StateIndex, StateResource, is_secret
 
-_RESOURCE: Shape = {"urn!": str, "type!": str, "inputs": {}, "outputs": {}, "propertyDependencies": {}}
-_EXPORT: Shape = {"deployment!": {"resources!": [_RESOURCE], "pending_operations": [{"resource!": _RESOURCE}]}}
+_RESOURCE = record(urn=Required(str), type=Required(str), inputs=dict, outputs=dict, propertyDependencies=dict)
+_OPERATION = record(resource=Required(_RESOURCE))
+_DEPLOYMENT = record(resources=Required(list_of(_RESOURCE)), pending_operations=list_of(_OPERATION))
+_EXPORT = record(deployment=Required(_DEPLOYMENT))
 _READ_KINDS = {*pulumi_resources.TOKENS, *talos_provider.NODE_KINDS}
 _ABOUT = """Read the state of a Pulumi program that uses the Talos provider, as `pulumi stack export --show-secrets`
 prints it. Each ConfigurationApply resource in it becomes a node. Use a pipe, so that no file with the

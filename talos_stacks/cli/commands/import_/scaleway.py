@@ -10,22 +10,22 @@ from talos_stacks.cli.commands.import_.attributes import (
     volumes_blank,
     without_none,
 )
-from talos_stacks.migration.shapes import Shape
+from talos_stacks.migration.shapes import Required, Shape, list_of, record
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 
 KIND = "scaleway_instance_server"
-SHAPES: Shape = {
-    KIND: {
-        "id": str,
-        "private_network": [{"pn_id": str, "pnic_id": str}],
-        "private_ips": [{"id!": str, "address!": str}],
-        "additional_volume_ids": [str],
-        "root_volume": [{}],
-    },
-    "scaleway_instance_private_nic": {"id": str, "server_id": str, "private_network_id": str},
-    "scaleway_ipam_ip": {"id": str, "address": str},
-    "scaleway_vpc_private_network": {"id": str, "ipv4_subnet": [{}]},
+SHAPES: dict[str, Shape] = {
+    KIND: record(
+        id=str,
+        private_network=list_of(record(pn_id=str, pnic_id=str)),
+        private_ips=list_of(record(id=Required(str), address=Required(str))),
+        additional_volume_ids=list_of(str),
+        root_volume=list_of(dict),
+    ),
+    "scaleway_instance_private_nic": record(id=str, server_id=str, private_network_id=str),
+    "scaleway_ipam_ip": record(id=str, address=str),
+    "scaleway_vpc_private_network": record(id=str, ipv4_subnet=list_of(dict)),
 }
 _UNKNOWN = "00000000-0000-0000-0000-000000000000"
 _GATEWAY = Blank("the public address of the network's gateway, as `scw vpc-gw gateway list` shows it", "192.0.2.1")

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.import_.encrypted import documents_in
 from talos_stacks.cli.errors import CliError
 from talos_stacks.core.trees import walk
 from talos_stacks.machinery import ConfigError, parse_configuration
-from talos_stacks.migration.shapes import Shape
+from talos_stacks.migration.shapes import Required, Shape, list_of, record
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 from talos_stacks.topology.image_source import SCHEMATIC_ID
 
@@ -17,11 +17,11 @@ _APPLY, _MACHINE = "talos_machine_configuration_apply", "talos_machine"
 NODE_KINDS = (_MACHINE, _APPLY)
 """The resources that hold a node's config. If a node has both, the first one counts."""
 _GENERATOR, _SCHEMATIC = "talos_machine_configuration", "talos_image_factory_schematic"
-SHAPES: Shape = {
-    _APPLY: {"machine_configuration!": str, "config_patches": [str]},
-    _MACHINE: {"machine_configuration": str, "image": str},
-    _GENERATOR: {"config_patches": [str]},
-    _SCHEMATIC: {"schematic": str},
+SHAPES: dict[str, Shape] = {
+    _APPLY: record(machine_configuration=Required(str), config_patches=list_of(str)),
+    _MACHINE: record(machine_configuration=str, image=str),
+    _GENERATOR: record(config_patches=list_of(str)),
+    _SCHEMATIC: record(schematic=str),
 }
 FROM_NODES = "read them from the nodes with `talos-stacks import cluster ADDRESS --talosconfig FILE`"
 _DISK_IMAGE = re.compile(

@@ -18,14 +18,16 @@ from talos_stacks.cli.project.texts import read_input
 from talos_stacks.core.trees import values_under
 from talos_stacks.findings import format_path
 from talos_stacks.machinery.yaml.lookalikes import describe_lookalike, find_foreign_text
-from talos_stacks.migration.shapes import Shape, shape_errors
+from talos_stacks.migration.shapes import Required, list_of, record, shape_errors
 from talos_stacks.migration.talos import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.stack import check_machines
 from talos_stacks.topology.types import LABEL
 
 _NODES = " or ".join(talos_provider.NODE_KINDS)
 _PLATFORMS = (openstack, proxmox, scaleway)
-_STATE: Shape = {"resources!": [{"type!": str, "name!": str, "instances!": [{"attributes!": {}}]}]}
+_INSTANCES = list_of(record(attributes=Required(dict)))
+_RESOURCE = record(type=Required(str), name=Required(str), instances=Required(_INSTANCES))
+_STATE = record(resources=Required(list_of(_RESOURCE)))
 _HINT = "pass the unencrypted output of `tofu state pull`"
 _ABOUT = f"""Read an OpenTofu or Terraform state, as `tofu state pull` prints it from any backend. Each
 {_NODES} resource in it becomes a node.
@@ -123,7 +125,7 @@ def _attribute_errors(resources: Sequence[dict[str, Any]], *, adopt: bool) -> It
     shapes |= talos_provider.SHAPES
     for resource in resources:
         for instance in resource["instances"]:
-            for path, problem in shape_errors(instance["attributes"], shapes.get(resource["type"], {})):
+            for path, problem in shape_errors(instance["attributes"], shapes.get(resource["type"], dict)):
                 yield f"{address_of(resource, instance)}: {format_path(path)} {problem}"
 
 

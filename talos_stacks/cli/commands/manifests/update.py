@@ -3,21 +3,14 @@
 import argparse
 from pathlib import Path
 from tempfile import TemporaryDirectory
+
 from talos_stacks.cli.commands.manifests.charts import Charts
 from talos_stacks.cli.commands.manifests.helm import Helm
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
-from talos_stacks.cli.options import add_stack_option
-from talos_stacks.cli.options import resolve_project
-from talos_stacks.cli.options import selected_stacks
-from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.output.terminal import warn
-from talos_stacks.engine.tools import HELM
-from talos_stacks.engine.tools import ToolError
-from talos_stacks.engine.tools import ensure_tool
+from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.engine.tools import HELM, ToolError, ensure_tool
 from talos_stacks.utilities.files import replace_file
 
 _ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a preview

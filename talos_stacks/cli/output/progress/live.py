@@ -2,21 +2,18 @@
 
 import textwrap
 from collections.abc import Sequence
-from typing import IO
-from talos_stacks.cli.output.html_report import format_duration
-from talos_stacks.cli.output.progress.rows import Row
-from talos_stacks.cli.output.progress.rows import name_width
-from talos_stacks.cli.output.terminal import printable
-from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.wrapping import terminal_size
-from talos_stacks.core.console.wrapping import wrap
-from typing import Literal
-from rich.console import Console
-from rich.console import Group
+from typing import IO, Literal
+
+from rich.console import Console, Group
 from rich.live import Live
 from rich.text import Text
-from talos_stacks.cli.output.terminal import supports_color
-from talos_stacks.utilities.masking import mask
+
+from talos_stacks.cli.output.html_report import format_duration
+from talos_stacks.cli.output.progress.rows import Row, name_width
+from talos_stacks.cli.output.terminal import printable, supports_color
+from talos_stacks.core.console.hints import address_hints
+from talos_stacks.core.console.wrapping import terminal_size, wrap
+from talos_stacks.core.masking import mask
 
 _INDENT = "    "
 _MIN_WIDTH = 16
