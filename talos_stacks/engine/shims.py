@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from shlex import join
 
+from talos_stacks.core.files import replace_file
 from talos_stacks.project import find_project
-from talos_stacks.utilities.files import replace_file
 
 _LANGUAGE_HOST = "pulumi-language-python"
 _FALLBACK_HOST = [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))]

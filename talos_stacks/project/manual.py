@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.core import limits
+from talos_stacks.core.files import replace_file
 from talos_stacks.findings import FindingsError
 from talos_stacks.project import DATA, LOCK_FILE
 from talos_stacks.project.files import is_linked, read_file
 from talos_stacks.project.lock import digest, file_history, read_lock
 from talos_stacks.project.release import installed_release
-from talos_stacks.utilities.files import replace_file
 
 _IGNORE_FILE = "docs/.gitignore"
 _RECORD = "docs/.manual-record"

@@ -4,7 +4,8 @@ import os
 import stat
 
 import pytest
-from talos_stacks.utilities.files import PRIVATE, replace_file, replacing
+
+from talos_stacks.core.files import PRIVATE, replace_file, replacing
 
 
 @pytest.mark.parametrize(("old", "mode", "new"), [(0o600, None, 0o600), (0o555, None, 0o555), (0o644, PRIVATE, 0o600)])

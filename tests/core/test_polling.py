@@ -3,7 +3,8 @@
 from unittest.mock import AsyncMock
 
 import pytest
-from talos_stacks.utilities.polling import poll
+
+from talos_stacks.core.polling import poll
 
 
 @pytest.mark.parametrize(("limits", "last"), [({}, 3), ({"attempts": 2}, 2), ({"timeout": 0}, 1)])

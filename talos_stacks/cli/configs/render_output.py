@@ -10,7 +10,7 @@ from functools import cached_property
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.utilities.files import ignore_folder
+from talos_stacks.core.files import ignore_folder
 
 FINAL = "final.yaml"
 ORIGINS = "origins.json"

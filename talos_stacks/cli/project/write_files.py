@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.schema import CLUSTER_KEY
 from talos_stacks.topology.stackfile import StackFileError
-from talos_stacks.utilities.files import PRIVATE, replace_file
 
 
 def write_stack_files(name: str, files: Mapping[str, str], folder: Path, *, force: bool) -> None:

@@ -11,13 +11,13 @@ from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core import tokens
+from talos_stacks.core.polling import poll
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.port_forwards import GatewayPort
-from talos_stacks.utilities.polling import poll
 
 _PROBE_SECONDS = 5.0
 _RETRY_SECONDS = 0.5

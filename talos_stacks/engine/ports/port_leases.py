@@ -18,8 +18,8 @@ from enum import IntEnum
 from typing import Self
 
 from talos_stacks.clients.scaleway.gateway import PortForward
+from talos_stacks.core.polling import poll
 from talos_stacks.engine.ports.gateway import Gateway
-from talos_stacks.utilities.polling import poll
 
 POLL_SECONDS = 3.0
 """How often a holder restores a missing lease or port."""

@@ -12,12 +12,12 @@ from typing import Any
 from urllib.parse import urlencode
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.core.polling import poll
 from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.clients import deployed_openstack_login, platform_client
 from talos_stacks.project import PROJECT
 from talos_stacks.state import Resource, StateIndex, StateResource
-from talos_stacks.utilities.polling import poll
 
 _SECRET_CONFIG = f"{PROJECT}:openstackSecret"
 _POLL_INTERVAL, _DELETE_TIMEOUT = 1.0, 300.0  # seconds

@@ -13,6 +13,7 @@ from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
+from talos_stacks.core.polling import poll
 from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.machinery.values import get
@@ -20,7 +21,6 @@ from talos_stacks.platforms.clients import deployed_proxmox_login, platform_clie
 from talos_stacks.project import PROJECT, is_simulated
 from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.vm_uuids import known_uuids
-from talos_stacks.utilities.polling import poll
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
 _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")

@@ -10,6 +10,7 @@ from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
 from talos_stacks.core import progress
+from talos_stacks.core.polling import poll
 from talos_stacks.lifecycle.health.conditions import (
     API_RESPONDS,
     IN_MAINTENANCE,
@@ -20,7 +21,6 @@ from talos_stacks.lifecycle.health.conditions import (
 )
 from talos_stacks.lifecycle.health.shared_connections import share
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.utilities.polling import poll
 
 T = TypeVar("T")
 Report = Callable[[str], None]

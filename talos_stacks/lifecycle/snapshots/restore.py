@@ -11,6 +11,7 @@ from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
+from talos_stacks.core.polling import poll
 from talos_stacks.lifecycle.health import etcd, quorum_loss
 from talos_stacks.lifecycle.health.cluster import wait_for_healthy_cluster
 from talos_stacks.lifecycle.health.conditions import (
@@ -30,7 +31,6 @@ from talos_stacks.lifecycle.health.quorum import majority
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError, UnreachableError
-from talos_stacks.utilities.polling import poll
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]
 """Returns a new stream of the plaintext snapshot."""

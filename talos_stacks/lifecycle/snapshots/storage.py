@@ -16,10 +16,10 @@ from talos_stacks.clients.object_store import (
     upload_options,
     with_proxy_rules,
 )
+from talos_stacks.core.files import PRIVATE, ignore_folder, replacing
 from talos_stacks.core.pipeline import is_pipeline
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.utilities.files import PRIVATE, ignore_folder, replacing
 
 if TYPE_CHECKING:
     from obstore.store import S3Store

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.core.files import replace_file
 from talos_stacks.engine.locks import hold
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.utilities.files import replace_file
 
 State = dict[str, dict[str, Any]]
 REVOKED_CREDENTIALS = "revoked-credentials"

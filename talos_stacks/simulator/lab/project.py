@@ -17,6 +17,7 @@ from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.core.files import replace_file
 from talos_stacks.engine.locks import hold
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.errors import ConfigError
@@ -40,7 +41,6 @@ from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.values import is_encrypted, short_key
-from talos_stacks.utilities.files import replace_file
 
 _SECRET_FORMATS = {
     "proxmoxApiToken": "lab@pve!talos={uuid}",

@@ -13,6 +13,7 @@ from talos_stacks.cli.output.erasures import format_erasures
 from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.core.console.wrapping import keep_whole, wrap
+from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator import control, journal
@@ -20,7 +21,6 @@ from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome
 from talos_stacks.simulator.rehearsal.replay import History
 from talos_stacks.simulator.run import Run
-from talos_stacks.utilities.files import PRIVATE, replace_file
 
 CREDENTIALS = ("kubeconfig", "talosconfig")
 """The stack outputs that are written to files in the lab's folder."""

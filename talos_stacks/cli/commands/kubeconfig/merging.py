@@ -6,11 +6,11 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.user_config import hold_user_config, read_user_config
+from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.utilities.files import PRIVATE, replace_file
 
 _KINDS = ("cluster", "user", "context")
 """A kubeconfig has a list for each. An entry of ``clusters`` has the keys ``name`` and ``cluster``, and so on."""

@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.project.user_config import hold_user_config, read_user_config
+from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.utilities.files import PRIVATE, replace_file
 
 
 def default_path() -> Path:
