@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Iterator
 
-from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery.encryption import provider_names
 from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.state.deployed import AppliedConfig
+from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Node
 
 from .change import StackChange

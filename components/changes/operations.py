@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from talos_stacks.core import tokens
 from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
-from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.state import StateIndex
+from talos_stacks.state.properties import KINDS
 from talos_stacks.topology.platforms import PLATFORMS
 
 from .change import StackChange

@@ -6,9 +6,9 @@ A change that an earlier update has begun cannot be taken back, so it is never r
 from collections.abc import Collection, Iterator
 
 from talos_stacks.findings import Finding, join_names
-from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery.releases.versions import Version, image_version
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Topology
 
 from .change import StackChange

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, plural
-from talos_stacks.lifecycle.rotation.spec import KINDS
+from talos_stacks.state.properties import KINDS
 
 from .change import StackChange
 

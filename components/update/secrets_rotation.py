@@ -15,9 +15,10 @@ from talos_stacks.core import tokens
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.node_removal.spec import ROSTER
 from talos_stacks.lifecycle.rollout.order import by_zone
-from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED, CA_KINDS, KINDS
+from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.properties import CA_KINDS, KINDS
 from talos_stacks.topology import Topology
 
 from ..machine_secrets import MachineSecrets

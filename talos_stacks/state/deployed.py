@@ -7,7 +7,6 @@ from typing import Any, NamedTuple
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
@@ -22,7 +21,7 @@ from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes
 from talos_stacks.state.boot_images import boot_images
 from talos_stacks.state.change_record import ChangeRecord
 from talos_stacks.state.machine_secrets import DeployedSecrets
-from talos_stacks.state.properties import BACK, MACHINE
+from talos_stacks.state.properties import BACK, KINDS, MACHINE
 from talos_stacks.state.rotation import unfinished_rotations
 from talos_stacks.state.zones import machine_zones
 from talos_stacks.topology import Node, Topology

@@ -5,3 +5,9 @@ BACK = "back"
 
 MACHINE = "machine"
 """The input with the ID of a machine that the user's program has created."""
+
+CA_KINDS = ("talos", "kubernetes")
+"""The CAs that can be rotated, by their names in the stack file."""
+TOKEN = "token"  # noqa: S105 - the bootstrap token's name in the stack file
+KINDS = {**{name: f"{name.title()} CA" for name in CA_KINDS}, TOKEN: "bootstrap token"}
+"""Everything that can be rotated, with its name in messages."""

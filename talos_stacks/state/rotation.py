@@ -6,9 +6,9 @@ from datetime import timedelta
 from typing import Any
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.rotation.spec import CA_KINDS, KINDS
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.identity import issue_identity
+from talos_stacks.state.properties import CA_KINDS, KINDS
 
 _LIFETIME = timedelta(hours=1)
 

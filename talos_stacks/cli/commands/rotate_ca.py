@@ -17,10 +17,10 @@ from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster
+from talos_stacks.state.properties import CA_KINDS
 
 _ABOUT = """Revoke all talosconfigs or all kubeconfigs that a cluster's CA has signed, by rotating that CA. Nothing
 reboots. The command shows the plan and asks for confirmation.

@@ -5,7 +5,7 @@ import argparse
 from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.confirm import add_yes_option
-from talos_stacks.lifecycle.rotation.spec import TOKEN
+from talos_stacks.state.properties import TOKEN
 
 _ABOUT = """Revoke the bootstrap token of a running cluster, and give all nodes a new one. The command shows the plan
 and asks for confirmation.

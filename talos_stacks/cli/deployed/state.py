@@ -10,13 +10,13 @@ from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.machine_secrets import DeployedSecrets
 from talos_stacks.state.own_program import cluster_urns
+from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
 

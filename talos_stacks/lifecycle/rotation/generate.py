@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from talos_stacks.lifecycle.rotation.spec import CA_KINDS, TOKEN, existing_secrets
+from talos_stacks.lifecycle.rotation.spec import existing_secrets
 from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.machinery.pki import (
     CLIENT_LIFETIME,
@@ -15,6 +15,7 @@ from talos_stacks.machinery.pki import (
     new_token,
 )
 from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.state.properties import CA_KINDS, TOKEN
 
 Pairs = tuple[KeyPair, ...]
 """The CAs of one kind, oldest first."""

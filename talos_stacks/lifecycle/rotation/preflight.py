@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.lifecycle.rotation.generate import Pairs
-from talos_stacks.lifecycle.rotation.spec import TOKEN
+from talos_stacks.state.properties import TOKEN
 
 
 @dataclass(frozen=True, repr=False)

@@ -4,12 +4,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.lifecycle.unknown import UNKNOWN
+from talos_stacks.state.properties import CA_KINDS, KINDS, TOKEN
 
-CA_KINDS = ("talos", "kubernetes")
-"""The CAs that can be rotated, by their names in the stack file."""
-TOKEN = "token"  # noqa: S105 - the bootstrap token's name in the stack file
-KINDS = {**{name: f"{name.title()} CA" for name in CA_KINDS}, TOKEN: "bootstrap token"}
-"""Everything that can be rotated, with its name in messages."""
 ALREADY_ROTATED = "alreadyRotated"
 """The input that is true if the first secrets already result from the counted rotations."""
 

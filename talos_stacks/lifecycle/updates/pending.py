@@ -6,11 +6,11 @@ from functools import cached_property
 
 from talos_stacks.lifecycle.address_move.spec import Move, pending_moves
 from talos_stacks.lifecycle.rollout.changes import ImageChange, TalosUpgrade, image_changes
-from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, image_version, read_contract
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Node, Topology
 
 

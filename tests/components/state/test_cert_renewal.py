@@ -10,11 +10,11 @@ from talos_stacks.components.state.cert_renewal import CertRenewal
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.lifecycle.rotation import generate
-from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.state import SIGNATURE_KEY
+from talos_stacks.state.properties import CA_KINDS
 from tests.components.mocked import run_program
 from tests.e2e.support.small import small_cluster
 from tests.state.replacement import UNFINISHED

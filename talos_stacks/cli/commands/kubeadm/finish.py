@@ -23,9 +23,9 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
-from talos_stacks.lifecycle.rotation import spec as rotation_spec
 from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
+from talos_stacks.state.properties import TOKEN
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
@@ -115,7 +115,7 @@ def _replace_token(options: argparse.Namespace, stack: StackFile) -> None:
             f" update of its own; run `talos-stacks up --stack {stack.name}`, then this command again"
         )
     with stdout_to_stderr():
-        code = rotate(options, rotation_spec.TOKEN)
+        code = rotate(options, TOKEN)
         sys.stdout.flush()
     if code:
         raise CliError("the bootstrap token was not replaced, so nothing was deleted; resume the rotation first")
