@@ -3,8 +3,7 @@
 from typing import Annotated, Any
 
 from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler
-from pydantic_core import CoreSchema
-from pydantic_core.core_schema import no_info_before_validator_function
+from pydantic_core.core_schema import CoreSchema, no_info_before_validator_function
 
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.types import Integer, StackName, distinct

@@ -15,7 +15,7 @@ from pulumi.runtime.proto import provider_pb2 as proto
 from talos_stacks.simulator.fake_providers import bridge
 from talos_stacks.simulator.fake_providers.call import Call, Context, InitError
 from talos_stacks.simulator.fake_providers.configuration import plain_configuration
-from talos_stacks.simulator.fake_providers.difference import changed_properties, diff_response
+from talos_stacks.simulator.fake_providers.difference import diff_response
 from talos_stacks.simulator.fake_providers.planning import (
     ACTUAL,
     actual_state,
@@ -34,7 +34,15 @@ from talos_stacks.simulator.fake_providers.resource import (
     warn_with,
 )
 from talos_stacks.simulator.fake_providers.schema import Failure, check_properties, mark_secrets
-from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, decode, encode, has_unknown, without_nulls
+from talos_stacks.simulator.fake_providers.values import (
+    UNKNOWN,
+    Properties,
+    changed_properties,
+    decode,
+    encode,
+    has_unknown,
+    without_nulls,
+)
 from talos_stacks.state import urn_name, urn_type
 
 Log = Callable[[str, str], Awaitable[None]]

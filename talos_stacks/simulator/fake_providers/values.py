@@ -18,6 +18,7 @@ from talos_stacks.core.trees import walk
 Value = Any
 Properties = dict[str, Value]
 
+_INTERNAL_KEYS = frozenset({"id", "__meta"})
 _UNKNOWN_ON_WIRE: Final = "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
 _SIGNATURE: Final = "4dabf18193072939515e22adb298388d"
 _SECRET: Final = "1b47061264138c4ac30d75fd1eb44270"  # noqa: S105 - a signature of the wire format
@@ -119,3 +120,9 @@ def without_nulls(value: Value) -> Value:
     if isinstance(value, list):
         return [without_nulls(item) for item in value]
     return value
+
+
+def changed_properties(state: Mapping[str, Value], planned: Mapping[str, Value]) -> list[str]:
+    """Return the sorted names of the properties that differ. A null property equals a missing one."""
+    names = sorted((state.keys() | planned.keys()) - _INTERNAL_KEYS)
+    return [name for name in names if state.get(name) != planned.get(name)]

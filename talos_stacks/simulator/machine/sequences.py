@@ -10,9 +10,9 @@ from talos_stacks.clients.talos.gen import common_pb2
 from talos_stacks.clients.talos.gen.machine_pb2 import Event, SequenceEvent
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.session_ends import REBOOT, SHUTDOWN
 
-BOOT, REBOOT, RESET, UPGRADE, STAGE_UPGRADE = "boot", "reboot", "reset", "upgrade", "stageUpgrade"
-SHUTDOWN = "shutdown"
+BOOT, RESET, UPGRADE, STAGE_UPGRADE = "boot", "reset", "upgrade", "stageUpgrade"
 _PREEMPTED_BY: Mapping[str, tuple[str, ...]] = {
     BOOT: (REBOOT, RESET, UPGRADE),
     REBOOT: (REBOOT,),

@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.cloud.scaleway.gateways import Gateways, existing_gateways
 from talos_stacks.simulator.cloud.scaleway.objects import KINDS, describe, offers
-from talos_stacks.simulator.cloud.scaleway.volumes import Volumes
+from talos_stacks.simulator.cloud.scaleway.volumes import NOT_FOUND, Volumes
 from talos_stacks.simulator.fake_providers.cloud import dependents
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.machine import firewall
@@ -24,7 +24,6 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_ADDRESS, StackFile, read
 
 _Query = dict[str, list[str]]
-_NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
 _IN_USE = Response.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
 _PAGE_SIZE = 50
 
@@ -59,7 +58,7 @@ class Api:
                 return _page(api, collection, self._list(location, collection, query), query)
             case "DELETE", [_, _, _, location, collection, resource_id] if collection in KINDS:
                 return self._delete(f"{location}/{resource_id}")
-        return _NOT_FOUND
+        return NOT_FOUND
 
     def _answer_instances(self, method: str, zone: str, path: list[str], query: _Query) -> Response:
         """Handle a request for the Instance types, or for one Instance."""
@@ -70,7 +69,7 @@ class Api:
         server = describe(server_id, inventory) if server_id in inventory else {}
         match method, path[2:], server.get("state"):
             case _, _, None:
-                return _NOT_FOUND
+                return NOT_FOUND
             case "GET" | "PATCH", [], _:  # The only PATCH is an empty one, which tests the permission.
                 return Response.of({"server": server})
             case "GET", ["private_nics"], _:
@@ -116,7 +115,7 @@ class Api:
         with self._store.transaction() as state:
             if dependents(state["things"], resource_id):
                 return _IN_USE
-            return Response(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else _NOT_FOUND
+            return Response(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else NOT_FOUND
 
 
 def _page(api: str, key: str, entries: list[Any] | dict[str, Any], query: _Query) -> Response:

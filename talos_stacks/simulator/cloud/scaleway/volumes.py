@@ -13,7 +13,7 @@ from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.machine.http import Response
 
 _GB = 10**9
-_NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
+NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
 
 
 class Volumes:
@@ -39,7 +39,7 @@ class Volumes:
         if server_id := _booted_from(volume_id, inventory):
             return Response.of({"size": inventory[server_id]["root"] * _GB, "status": "in_use"})
         if zoned not in inventory:
-            return _NOT_FOUND
+            return NOT_FOUND
         status = "in_use" if dependents(inventory, zoned) else "available"
         return Response.of({"size": inventory[zoned]["size"] * _GB, "status": status})
 
@@ -47,7 +47,7 @@ class Volumes:
         with self._store.transaction() as state:
             server_id = _booted_from(volume_id, state["things"])
             if server_id is None:
-                return _NOT_FOUND
+                return NOT_FOUND
             server = state["things"][server_id]
             if size < server["root"]:
                 return Response.of({"message": "a volume cannot be made smaller"}, HTTPStatus.BAD_REQUEST)
@@ -58,7 +58,7 @@ class Volumes:
         with self._store.transaction() as state:
             inventory = state["things"]
             if server_id not in inventory or volume_id not in inventory:
-                return _NOT_FOUND
+                return NOT_FOUND
             if dependents(inventory, volume_id):
                 return Response.of({"message": "the volume is already attached"}, HTTPStatus.PRECONDITION_FAILED)
             server = inventory[server_id]

@@ -9,14 +9,13 @@ from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.functions import MISSING, find_flavor
 from talos_stacks.simulator.fake_providers.openstack.port import groups_of, mac, network_of
 from talos_stacks.simulator.fake_providers.openstack.resource import OpenStackResource
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure
-from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
 
 _GIB = 1024**3
 _MAX_USER_DATA = 65535

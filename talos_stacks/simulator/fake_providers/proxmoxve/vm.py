@@ -3,7 +3,6 @@
 from collections import Counter
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import (
     power,
@@ -31,7 +30,7 @@ from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import VmUpdate
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.terraform import with_stored_zeros
-from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
 
 _COMPUTED = ("vmId", "name", "macAddresses", "ipv4Addresses", "ipv6Addresses", "networkInterfaceNames")
 _NOT_REFRESHED = ("vmId", "disks", *vm_state.NO_AGENT_DATA, "macAddresses")

@@ -1,10 +1,9 @@
 """Change a VM in the state file in the order of ``vmUpdate``. What is done before an error stays done."""
 
-from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.proxmoxve import power, tasks, vm_changes, vm_disks, vm_state, volumes
 from talos_stacks.simulator.fake_providers.resource import get
 from talos_stacks.simulator.fake_providers.store import State
-from talos_stacks.simulator.fake_providers.values import Properties
+from talos_stacks.simulator.fake_providers.values import Properties, changed_properties
 
 _SNAPSHOT_DRIVES = ("efiDisk", "tpmState")
 """The other drives that the provider moves. It creates a cloud-init drive again instead."""

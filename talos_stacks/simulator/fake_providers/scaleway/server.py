@@ -8,7 +8,6 @@ from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.image import check_bootable
@@ -24,7 +23,7 @@ from talos_stacks.simulator.fake_providers.scaleway.resource import (
 )
 from talos_stacks.simulator.fake_providers.scaleway.server_types import check_type
 from talos_stacks.simulator.fake_providers.schema import Failure
-from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
 
 _GB = 10**9
 _LOCAL = "l_ssd"

@@ -5,7 +5,7 @@ import json
 import urllib.error
 import urllib.request
 
-from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource

@@ -9,8 +9,8 @@ from typing import Any, cast
 from weakref import WeakSet
 
 from google.protobuf.empty_pb2 import Empty
-from grpclib.const import Cardinality, Handler, Status
-from grpclib.exceptions import GRPCError
+from grpclib import GRPCError, Status
+from grpclib.const import Cardinality, Handler
 from grpclib.protocol import H2Protocol
 from grpclib.server import Server, Stream
 
