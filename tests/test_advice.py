@@ -22,7 +22,7 @@ EXEMPT = {
     "talos_stacks/cli/project/environment.py",
     "talos_stacks/deprecated/names.py",
     "talos_stacks/simulator/cli.py",
-    "talos_stacks/simulator/lab/plugins.py",
+    "talos_stacks/simulator/lab/exec.py",
 }
 """The modules that define or install the aliases, and a generator that only developers run."""
 ALLOWED = {

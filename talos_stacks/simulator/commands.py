@@ -19,11 +19,10 @@ from talos_stacks.project.manual import restore_manual
 from talos_stacks.simulator import control, settings
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
-from talos_stacks.simulator.lab.exec import execute
-from talos_stacks.simulator.lab.prefix import hints_for_lab
+from talos_stacks.simulator.lab.exec import execute, hints_for_lab
 from talos_stacks.simulator.networking.namespace import NamespaceError
 from talos_stacks.simulator.rehearsal import bringup, report
-from talos_stacks.simulator.rehearsal.credentials import current_credentials
+from talos_stacks.simulator.rehearsal.report import current_credentials
 from talos_stacks.simulator.rehearsal.restore import rehearse_restore
 from talos_stacks.simulator.run import STACK_NAME, Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
@@ -213,18 +212,18 @@ def _power(options: argparse.Namespace) -> int:
 
 
 def _host(options: argparse.Namespace) -> int:
-    from talos_stacks.simulator.lab import hosts  # imports the fake provider
+    from talos_stacks.simulator.lab import proxmox  # imports the fake provider
 
     run = _running_lab(options)
-    _print(hosts.set_state(run, read(run.stack, options.project), options.host, options.state))
+    _print(proxmox.set_state(run, read(run.stack, options.project), options.host, options.state))
     return 0
 
 
 def _migrate(options: argparse.Namespace) -> int:
-    from talos_stacks.simulator.lab import vm_migration  # imports the fake provider
+    from talos_stacks.simulator.lab import proxmox  # imports the fake provider
 
     run = _running_lab(options)
-    _print(vm_migration.migrate(run, read(run.stack, options.project), options.node, options.host))
+    _print(proxmox.migrate(run, read(run.stack, options.project), options.node, options.host))
     return 0
 
 

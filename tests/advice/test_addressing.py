@@ -20,7 +20,7 @@ NOT_ADVICE = {
     "talos_stacks/engine/plain_hints.py": "The patterns that find a command",
     "talos_stacks/engine/saved_plans/plans.py": "The name and the help of a parser",
     "talos_stacks/engine/recovery/recover.py": "The name and the help of a parser",
-    "talos_stacks/simulator/lab/prefix.py": "The way into the lab itself",
+    "talos_stacks/simulator/lab/exec.py": "The way into the lab itself",
     "talos_stacks/topology/hints.py": "A mention without its arguments",
 }
 """The files that may have a command without backticks, and why."""

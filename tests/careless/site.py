@@ -20,9 +20,8 @@ import yaml
 
 from talos_stacks.engine.shims import write_script
 from talos_stacks.simulator import control
-from talos_stacks.simulator.bare_metal import hardware_for_node
 from talos_stacks.simulator.lab import lifecycle, project
-from talos_stacks.simulator.stackfile import read
+from talos_stacks.simulator.stackfile import hardware_for_node, read
 from tests.careless.clusters import COPY, SMALL, TRIO, Cluster, Json
 from tests.checkout import ROOT
 from tests.e2e.support import talos_api

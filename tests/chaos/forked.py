@@ -17,7 +17,7 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.simulator.lab.project import add_machines
 from talos_stacks.simulator.networking import namespace
-from talos_stacks.simulator.rehearsal.promise import Promise
+from talos_stacks.simulator.rehearsal.update import Promise
 from talos_stacks.simulator.stackfile import read
 from tests.chaos import run
 from tests.chaos.cluster import Cluster

@@ -42,7 +42,7 @@ from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machinery import Bundle, client_certificate, generate_configuration
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.simulator.fake_providers.talos.configuration_apply import ConfigurationApply
+from talos_stacks.simulator.fake_providers.talos.nodes import ConfigurationApply
 from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, begun_output, finished_output
 from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.engine.passphrase import PASSPHRASE
 from talos_stacks.machinery import generate_secrets
-from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.simulator.lab.overrides import Passphrase
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase
-from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.simulator.lab.overrides import Passphrase
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import Keyboard
 

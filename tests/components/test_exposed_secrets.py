@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.snapshots.keys import new_identity
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets
-from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.simulator.lab.overrides import Passphrase
 from talos_stacks.state import StateIndex
 from talos_stacks.state.known_findings import KnownFindings
 from tests.components.mocked import run_program

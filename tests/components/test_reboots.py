@@ -9,7 +9,7 @@ from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.nodes import PLATFORMS
 from talos_stacks.components.nodes.reboots import RebootWarnings
 
-from talos_stacks.simulator.fake_providers.proxmoxve.vm_changes import needs_reboot
+from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import needs_reboot
 from talos_stacks.simulator.fake_providers.values import changed_properties
 from talos_stacks.state.inputs import reboot_causes
 from talos_stacks.topology import load

@@ -1,6 +1,6 @@
 """A simulated machine with the disks that real Talos reported in metal mode."""
 
-from talos_stacks.simulator.image_factory.registry import Registry
+from talos_stacks.simulator.image_factory.images import Registry
 from tests.contract.recordings import METAL_STATES, answers, load
 
 MAINTENANCE = METAL_STATES[0]

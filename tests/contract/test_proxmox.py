@@ -10,7 +10,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.hardware import Disk, is_physical, read_disks, read_links, read_volumes
 from talos_stacks.lifecycle.inspection.disks import select_disks
 from talos_stacks.machineconfig.disk_settings import slot_expression
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import hardware
+from talos_stacks.simulator.fake_providers.proxmoxve.power import hardware
 from tests.contract.recordings import load
 from tests.simulator.machine.devices import configure, volume, volume_status
 from tests.versions import CONTRACT_1_13

@@ -14,8 +14,8 @@ import yaml
 from talos_stacks.clients.proxmox_vm import Drive
 from talos_stacks.simulator.cloud.proxmox import Api
 from talos_stacks.simulator.cloud.proxmox_config import parse_disk
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts, power
-from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError
+from talos_stacks.simulator.fake_providers.proxmoxve import power
+from talos_stacks.simulator.fake_providers.proxmoxve.site import ApiError
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.machine.http import Request
 from tests.simulator.fake_providers.proxmox import TOKEN, FakeMachines
@@ -191,7 +191,7 @@ async def test_ha_acts_only_after_its_task_has_ended(tmp_path, describe_site):
 
 async def test_guests_of_a_dead_host_keep_their_name_and_status(tmp_path, describe_site):
     replay = Replay(tmp_path, "refusals")
-    await hosts.take_down(replay.store, FakeMachines(), "pve1")
+    await power.take_down(replay.store, FakeMachines(), "pve1")
     [guest] = (await replay.send("GET", "/cluster/resources", type="vm"))[1]["data"]
     assert (guest["name"], guest["status"]) == ("w-126", "running")
     assert await replay.send("GET", "/nodes/pve1/qemu/126/config") == (595, None)

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.simulator.rehearsal import html_summary
-from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
+from talos_stacks.simulator.rehearsal.narrative import Kind, Outcome
 from talos_stacks.simulator.stackfile import read
 from tests.e2e.support.leaks import secrets_of
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal

@@ -12,7 +12,7 @@ import pytest
 
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.simulator.lab.plugins import uses_real_plugins
+from talos_stacks.simulator.lab.exec import uses_real_plugins
 from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of
 from tests.e2e.support.patches import node_label
 from tests.e2e.support.rehearsal import CHECKOUT, UP, Rehearsal

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from talos_stacks.simulator.cloud.scaleway import api as scaleway
+from talos_stacks.simulator.cloud import scaleway
 from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS
 from talos_stacks.simulator.rehearsal import bringup
 from talos_stacks.simulator.stackfile import read

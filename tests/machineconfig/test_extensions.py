@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.simulator.image_factory.schematic import OFFICIAL_EXTENSIONS
+from talos_stacks.simulator.image_factory.images import OFFICIAL_EXTENSIONS
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.extensions import EXTENSIONS
 from tests.machineconfig.stacks import errors_and_warnings, raw

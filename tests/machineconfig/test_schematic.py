@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 from talos_stacks.machineconfig.schematic import Schematic, UnknownFormatError, disk_image, installer
-from talos_stacks.simulator.image_factory.schematic import canonicalize
+from talos_stacks.simulator.image_factory.images import canonicalize
 from talos_stacks.topology.settings import Overlay
 
 GUEST_AGENT = "ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515"

@@ -4,7 +4,7 @@ import pytest
 
 from talos_stacks.machineconfig.disk_settings import slot_expression
 from talos_stacks.machineconfig.impact import Impact, effects
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import describe_disks
+from talos_stacks.simulator.fake_providers.proxmoxve.power import describe_disks
 from talos_stacks.simulator.machine.devices import Disk
 
 BY_SERIAL = 'disk.serial == "data" && !system_disk'

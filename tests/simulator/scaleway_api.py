@@ -9,8 +9,7 @@ import pytest
 
 from talos_stacks.clients.scaleway import Client
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
-from talos_stacks.simulator.cloud.scaleway.api import Api
-from talos_stacks.simulator.cloud.scaleway.gateways import Gateways
+from talos_stacks.simulator.cloud.scaleway import Api, Gateways
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.networking.external_network import ExternalNetwork

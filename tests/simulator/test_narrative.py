@@ -5,8 +5,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.rehearsal.narrative import figures, headline
-from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
+from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, Stage, figures, headline
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, TALOS, change, continued, engine_events, parse
 

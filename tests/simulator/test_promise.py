@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.simulator.rehearsal.promise import broken_promises
+from talos_stacks.simulator.rehearsal.update import broken_promises
 
 JOINED = "registered running kubelet-joined"
 REBOOT = "node-cordoned reboot boot running kubelet-joined node-uncordoned "

@@ -11,7 +11,7 @@ import pytest
 
 from talos_stacks.simulator import control
 from talos_stacks.simulator.rehearsal import report
-from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
+from talos_stacks.simulator.rehearsal.narrative import Kind, Outcome
 from talos_stacks.simulator.run import Run
 from tests.docs.outputs import assert_documented
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, NEXT_STEP, TALOS, change, lab_with

@@ -5,9 +5,8 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.simulator.lab.history import Deployment
-from talos_stacks.simulator.rehearsal.base import Base, NoBase
-from talos_stacks.simulator.rehearsal.outcome import Kind
-from talos_stacks.simulator.rehearsal.starting_point import RunningLab, choose
+from talos_stacks.simulator.rehearsal.base import Base, NoBase, RunningLab, choose
+from talos_stacks.simulator.rehearsal.narrative import Kind
 
 HEAD = Base("HEAD (1a2b3c4)", "1a2b3c4d", Path("/nonexistent"), "committed")
 NO_GIT = NoBase("the project is not in a Git repository")

@@ -20,8 +20,8 @@ OTHER_FORMATS = (
     "talos_stacks/engine/preview.py",
     "talos_stacks/engine/plugin/",  # the properties in a provider's request
     "talos_stacks/clients/proxmox_vm.py",  # the pending changes of a VM
-    "talos_stacks/simulator/cloud/proxmox_disks.py",  # the parameters of a request to Proxmox VE
-    "talos_stacks/simulator/fake_providers/proxmoxve/tasks.py",  # the same, in a task
+    "talos_stacks/simulator/cloud/proxmox_config.py",  # the parameters of a request to Proxmox VE
+    "talos_stacks/simulator/fake_providers/proxmoxve/store.py",  # the same, in a task
 )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from importlib import metadata
 from pathlib import Path
 
-from talos_stacks.simulator.lab.plugins import uses_real_plugins
+from talos_stacks.simulator.lab.exec import uses_real_plugins
 from talos_stacks.simulator.tools import TOOLS
 from tools.bench.measurements import Measurement, Previews, use, wall
 from tools.bench.processes import Cost

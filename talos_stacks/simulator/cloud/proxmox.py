@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from talos_stacks.simulator.cloud import proxmox_migration, proxmox_storage
+from talos_stacks.simulator.cloud import proxmox_vms
 from talos_stacks.simulator.cloud.proxmox_vms import Vms
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts, power, site, tags
-from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError, missing_permission
+from talos_stacks.simulator.fake_providers.proxmoxve import power, session, site, volumes
 from talos_stacks.simulator.fake_providers.proxmoxve.session import is_valid_token
+from talos_stacks.simulator.fake_providers.proxmoxve.site import ApiError, missing_permission
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.store import State
@@ -23,6 +23,58 @@ from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import speed
 from talos_stacks.simulator.stackfile import StackFile, read
+
+_GIB = 1024**3
+
+
+def datastores(host: str) -> list[dict[str, Any]]:
+    """Return the status of the datastores on a host. One that is restricted to other hosts is not enabled."""
+    found = []
+    for name, store in site.datastores_of(host).items():
+        is_enabled = int(store.is_enabled_on(host))
+        found.append({**_summary(name, store), "enabled": is_enabled, "active": is_enabled})
+    return found
+
+
+def configuration(name: str) -> dict[str, Any]:
+    """Return a datastore's entry in storage.cfg."""
+    if site.lacks_privilege("Datastore.Allocate"):
+        raise missing_permission(f"/storage/{name}, Datastore.Allocate")
+    store = site.find_datastore(name)
+    if store is None:
+        raise ApiError(f"storage '{name}' does not exist")
+    optional = {
+        "disable": int(store.is_disabled),
+        "nodes": ",".join(sorted(store.hosts or ())),
+        "snapshot-as-volume-chain": int(store.has_volume_chains),
+    }
+    return _summary(name, store) | {key: value for key, value in optional.items() if value}
+
+
+def content(state: State, host: str, datastore: str, query: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return the files and disks on a datastore, filtered by ``vmid`` and ``content``."""
+    scope = site.storage_scope(host, datastore)
+    found: list[dict[str, Any]] = []
+    for key in state["files"]:
+        if key.startswith(f"{scope}/{datastore}:"):
+            volume = key.partition("/")[2]
+            found.append({"volid": volume, "content": volume.partition(":")[2].partition("/")[0]})
+    for number, vm in state["vms"].items():
+        if "has" not in vm or site.storage_scope(vm["node"], datastore) != scope:
+            continue
+        for disk in (*vm["has"]["disks"], *volumes.unused(vm).values()):
+            volume = volumes.volume_id(disk)
+            exists = volume not in vm.get("deletedVolumes", ())
+            if disk.get("datastoreId") == datastore and volumes.is_owned(vm, disk) and exists:
+                found.append({"volid": volume, "content": "images", "vmid": int(number), "size": disk["size"] * _GIB})
+    filters = {key: query[key] for key in ("content", "vmid") if key in query}
+    return [item for item in found if all(str(item.get(key)) == value for key, value in filters.items())]
+
+
+def _summary(name: str, store: site.Datastore) -> dict[str, Any]:
+    kinds = ",".join(sorted(store.content))
+    return {"storage": name, "type": site.datastore_type(name), "content": kinds, "shared": int(store.shared)}
+
 
 _HA_INTERVAL = 10.0  # simulated seconds
 _MIN_HA_INTERVAL = 0.5  # real seconds, so that a fast lab does not spend its time on reading the state file
@@ -46,8 +98,8 @@ class Api:
             return Response(HTTPStatus.UNAUTHORIZED)
         state = self._store.read()
         route = f"{request.method} {urlsplit(request.path).path.removeprefix('/api2/json')}"
-        if (host := re.match(r"\w+ /nodes/([^/]+)/", route)) and not hosts.is_online(state, host[1]):
-            return Response(hosts.NO_ROUTE_STATUS)
+        if (host := re.match(r"\w+ /nodes/([^/]+)/", route)) and not power.is_online(state, host[1]):
+            return Response(power.NO_ROUTE_STATUS)
         try:
             if match := re.fullmatch(r"(\w+) /nodes/([^/]+)/qemu/(\d+)/(.+)", route):
                 data = await self._vms.answer(match[2], match[3], f"{match[1]} {match[4]}", request.query)
@@ -79,9 +131,9 @@ class Api:
         if path == "status":
             return {"cpuinfo": {"model": site.cpu_of(host)}}
         if path == "storage":
-            return proxmox_storage.datastores(host)
+            return datastores(host)
         if match := re.fullmatch("storage/([^/]+)/content", path):
-            return proxmox_storage.content(state, host, match[1], query)
+            return content(state, host, match[1], query)
         if path == "tasks" and query.get("source") == "active":
             return self._vms.active_tasks(host, query)
         if match := re.fullmatch("tasks/([^/]+)/status", path):
@@ -90,30 +142,30 @@ class Api:
 
     def _describe_cluster(self, state: State, route: str, query: Mapping[str, str]) -> object:
         if route == "GET /nodes":
-            return [_host(state, name) for name in hosts.names(state, self._cluster())]
+            return [_host(state, name) for name in power.names(state, self._cluster())]
         if route == "GET /cluster/status":
             if site.lacks_privilege("Sys.Audit"):
                 raise missing_permission("/, Sys.Audit")
-            return [{"type": "cluster", "quorate": int(hosts.has_quorum(state))}]
+            return [{"type": "cluster", "quorate": int(power.has_quorum(state))}]
         if route == "GET /cluster/resources" and query == {"type": "vm"}:
             return [_guest(state, number) for number in state["vms"]]
         if route == "GET /cluster/options":
             options = {} if site.lacks_privilege("Sys.Audit") else site.datacenter_options()
-            return {**options, "allowed-tags": tags.allowed(state)}
+            return {**options, "allowed-tags": session.allowed(state)}
         if route == "GET /cluster/mapping/pci":
             mappings = site.pci_mappings(self._cluster()).items()
             return [{"id": name, "map": [f"node={host}" for host in hosts]} for name, hosts in mappings]
         if route == "GET /cluster/replication":
-            return proxmox_migration.replication_jobs(state)
+            return proxmox_vms.replication_jobs(state)
         if route == "GET /access/permissions":
-            return proxmox_migration.permissions(query["path"])
+            return proxmox_vms.permissions(query["path"])
         if match := re.fullmatch("GET /storage/([^/]+)", route):
-            return proxmox_storage.configuration(match[1])
+            return configuration(match[1])
         raise ApiError(f"{route} is not simulated", HTTPStatus.NOT_IMPLEMENTED)
 
 
 def _host(state: State, name: str) -> dict[str, str]:
-    return {"node": name, "status": "online" if hosts.is_online(state, name) else "offline"}
+    return {"node": name, "status": "online" if power.is_online(state, name) else "offline"}
 
 
 def _guest(state: State, number: str) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The requests below ``/nodes/HOST/qemu/ID`` and ``/nodes/HOST/tasks``, and the HA manager."""
+"""The requests below ``/nodes/HOST/qemu/ID`` and ``/nodes/HOST/tasks``, the HA manager, and migration conditions."""
 
 from collections.abc import Callable, Mapping
 from copy import deepcopy
@@ -7,15 +7,59 @@ from http import HTTPStatus
 from itertools import count
 from typing import Any, TypeVar
 
-from talos_stacks.simulator.cloud import proxmox_config, proxmox_disks, proxmox_migration
-from talos_stacks.simulator.cloud.proxmox_disks import Parameters, Work
+from talos_stacks.simulator.cloud import proxmox_config
+from talos_stacks.simulator.cloud.proxmox_config import Parameters, Work
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts, power, site, tasks, vm_changes
-from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError, missing_permission
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import describe_disks, is_running
+from talos_stacks.simulator.fake_providers.proxmoxve import power, site, store, vm_migration, vm_update
+from talos_stacks.simulator.fake_providers.proxmoxve.power import describe_disks, is_running
+from talos_stacks.simulator.fake_providers.proxmoxve.site import ApiError, missing_permission
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.store import State
+
+
+def preconditions(vm: Mapping[str, Any], target: str, *, running: bool) -> dict[str, Any]:
+    """Return what ``migrate_vm_precondition`` in PVE/API2/Qemu.pm reports, for one target."""
+    snapshots = {"referenced_in_snapshot": dict.fromkeys(vm.get("snapshots", ()), 1)}
+    unused = {volume for drive, volume in vm_migration.volumes(vm).items() if drive.startswith("unused")}
+    disks = []
+    for volume in vm_migration.local_volumes(vm):
+        disk: dict[str, Any] = {
+            "volid": volume,
+            "cdrom": int(volume.endswith("-cloudinit")),
+            "is_attached": int(volume not in unused),
+            "is_unused": int(volume in unused),
+            "replicate": int(vm_migration.may_replicate(vm, volume)),
+        }
+        disks.append(disk | snapshots if vm_migration.is_in_snapshots(vm, volume) else disk)
+    for iso, is_attached in vm_migration.local_isos(vm).items():
+        disk = {"volid": iso, "cdrom": 1, "is_attached": int(is_attached), "is_unused": 0, "replicate": 1}
+        disks.append(disk | snapshots if iso in vm.get("snapshotIsos", ()) and vm.get("snapshots") else disk)
+    devices = get(vm["has"], "hostpcis", default=[])
+    mapped = {device["device"]: {"name": device["mapping"]} for device in devices if device.get("mapping")}
+    missing = vm_migration.missing_mappings(vm, target)
+    return {
+        "running": int(running),
+        "local_disks": disks,
+        "local_resources": [device["device"] for device in devices if running or device["device"] not in mapped],
+        "mapped-resource-info": mapped,
+        "not_allowed_nodes": {target: {"unavailable-resources": missing} if missing else {}},
+    }
+
+
+def replication_jobs(state: State) -> list[dict[str, Any]]:
+    """Return a job for each host in a VM's ``replication``."""
+    jobs = []
+    for number, vm in state["vms"].items():
+        jobs += [{"guest": int(number), "target": host} for host in vm.get("replication", ())]
+    return jobs
+
+
+def permissions(path: str) -> dict[str, dict[str, int]]:
+    """Return which of the privileges for a migration, a deletion and tags the token has."""
+    names = ("Sys.Audit", "Sys.Console", "Sys.Modify", "VM.Allocate", "VM.Audit", "VM.Migrate", "VM.PowerMgmt")
+    return {path: {name: 1 for name in names if not site.lacks_privilege(name)}}
+
 
 _Result = TypeVar("_Result")
 _LONG_TASK = 0
@@ -33,7 +77,7 @@ class Vms:
     async def answer(self, host: str, number: str, route: str, parameters: Parameters) -> object:
         """Return the data for a route such as ``GET config``."""
         vm = self._store.read()["vms"].get(number, {})
-        vm_changes.check_host(number, vm.get("node"), host)
+        vm_update.check_host(number, vm.get("node"), host)
         if not route.startswith("GET "):
             return await self._change(number, partial(self._start_task, number, route, parameters))
         if route == "GET config":
@@ -46,8 +90,8 @@ class Vms:
         if route == "GET migrate":
             if site.lacks_privilege("VM.Migrate"):
                 raise missing_permission(f"/vms/{number}, VM.Migrate")
-            tasks.check_unlocked(vm)
-            return proxmox_migration.preconditions(vm, parameters["target"], running=runs)
+            store.check_unlocked(vm)
+            return preconditions(vm, parameters["target"], running=runs)
         if route == "GET status/current":
             # HA acts only after this answer, so a client that does not wait for it always sees the old state.
             await self.run_ha(number)
@@ -58,7 +102,7 @@ class Vms:
         """Let HA start or stop a VM, if it has to."""
         state = self._store.read()
         vm = state["vms"].get(number, {})
-        if not power.is_ha_managed(vm) or not hosts.is_online(state, vm["node"]):
+        if not power.is_ha_managed(vm) or not power.is_online(state, vm["node"]):
             return
         if power.is_ha_due(vm, is_running=await self._is_running(vm)):
             await self._change(number, partial(power.run_ha, number=number))
@@ -68,7 +112,7 @@ class Vms:
         found = []
         for number, vm in self._store.read()["vms"].items():
             if vm["node"] == host and parameters.get("vmid", number) == number:
-                for kind in tasks.running(vm):
+                for kind in store.running(vm):
                     upid = _upid(host, _LONG_TASK, kind, number)
                     found.append({"upid": upid, "node": host, "type": kind, "id": number, "status": "RUNNING"})
                     self._count_poll(number, kind)
@@ -83,15 +127,15 @@ class Vms:
         if int(process_id, 16) != _LONG_TASK:
             raise ApiError("no such task")
         vm = self._store.read()["vms"].get(number, {})
-        if kind in tasks.running(vm):
+        if kind in store.running(vm):
             self._count_poll(number, kind)
             return {**task, "status": "running"}
         return {**task, "status": "stopped", "exitstatus": "OK" if kind == "qmigrate" else vm.get("exitStatus", "OK")}
 
     def _count_poll(self, number: str, kind: str) -> None:
-        if "polls" in tasks.running(self._store.read()["vms"][number]).get(kind, {}):
+        if "polls" in store.running(self._store.read()["vms"][number]).get(kind, {}):
             with self._store.transaction() as state:
-                if task := tasks.running(state["vms"][number]).get(kind):
+                if task := store.running(state["vms"][number]).get(kind):
                     task["polls"] -= 1
 
     def _start_task(self, number: str, route: str, parameters: Parameters, state: State) -> str | None:
@@ -141,13 +185,13 @@ def _prepare(state: State, number: str, route: str, parameters: Parameters) -> t
     """Return the type and the work of a request's task. Raises ApiError for a request that is rejected at once."""
     vm = state["vms"][number]
     if route in ("POST config", "PUT config"):
-        return "qmconfig", proxmox_disks.configure(state, vm, parameters)
+        return "qmconfig", proxmox_config.configure(state, vm, parameters)
     if route == "POST move_disk":
-        return "qmmove", proxmox_disks.move(vm, parameters)
+        return "qmmove", proxmox_config.move(vm, parameters)
     if route == "PUT resize":
-        return "resize", proxmox_disks.resize(vm, parameters)
+        return "resize", proxmox_config.resize(vm, parameters)
     if route == "POST status/start":
-        if not hosts.has_quorum(state):
+        if not power.has_quorum(state):
             raise ApiError("cluster not ready - no quorum?")
         if power.is_ha_managed(vm):
             return "hastart", partial(power.request_ha_start, vm)

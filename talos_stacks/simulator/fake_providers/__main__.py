@@ -11,7 +11,7 @@ tune_garbage_collector()
 for unused in ("pulumi.automation", "pulumi.dynamic"):
     sys.modules[unused] = ModuleType(unused)
 
-from talos_stacks.simulator.fake_providers.serve import main  # noqa: E402
+from talos_stacks.simulator.fake_providers.servicer import main  # noqa: E402
 
 if __name__ == "__main__":
     package = sys.argv[1]

@@ -1,13 +1,96 @@
-"""How the fake providers create and control the simulated machines behind their servers and VMs."""
+"""How the fake providers inspect boot images, and create and control the simulated machines behind servers and VMs."""
 
 import asyncio
-from collections.abc import Mapping
+import re
+import ssl
+import urllib.error
+import urllib.request
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from http.client import HTTPResponse
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
+
+import yaml
 
 from talos_stacks.simulator import control
-from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.simulator.fake_providers.resource import ProviderError, get
+from talos_stacks.simulator.image_factory.factory import BUILD_WAIT_HEADER
 from talos_stacks.simulator.settings import speed
+
+_TIMEOUT = 10.0  # seconds
+_MAX_SCHEMATIC_SIZE = 1 << 20  # bytes
+_IMAGE = re.compile(
+    r"/image/(?P<schematic>[0-9a-f]{64})/(?P<version>v[^/]+)/(?P<platform>[A-Za-z0-9-]+?)-(?P<arch>amd64|arm64)"
+    r"(?P<secureboot>-secureboot)?\.(?P<format>[a-z0-9.]+)"
+)
+_ARCHIVES = {"gz": b"\x1f\x8b", "zst": b"\x28\xb5\x2f\xfd", "bz2": b"BZh", "lzo": b"\x89LZO", "xz": b"\xfd7zXZ\x00"}
+_FIRST_BYTES = 40 << 10  # enough for the volume descriptor of an ISO image, 32 KiB in
+
+
+def fetch(url: str, *, verify: bool = True, timeout: float | None = None) -> tuple[bytes, int]:
+    """Return an image's first bytes and its size. Raises ProviderError if the download fails."""
+    request = urllib.request.Request(url, headers={"Range": f"bytes=0-{_FIRST_BYTES - 1}"})  # noqa: S310
+    with _open(request, verify=verify, timeout=timeout) as response:
+        head = response.read(_FIRST_BYTES)
+        total = (response.headers.get("Content-Range") or "").rpartition("/")[2]
+        return head, int(total or response.headers.get("Content-Length") or len(head))
+
+
+def time_head_request(url: str, *, verify: bool, timeout: float) -> float:
+    """Send HEAD, and return the simulated seconds for which it has waited for a build. Raises ProviderError."""
+    with _open(urllib.request.Request(url, method="HEAD"), verify=verify, timeout=timeout) as response:  # noqa: S310
+        return float(response.headers.get(BUILD_WAIT_HEADER, 0))
+
+
+@contextmanager
+def _open(request: urllib.request.Request, *, verify: bool, timeout: float | None) -> Iterator[HTTPResponse]:
+    context = None  # urllib then verifies with the system's CAs, which it loads only for HTTPS
+    if not verify:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    try:
+        with urllib.request.urlopen(request, context=context, timeout=timeout) as response:  # noqa: S310
+            yield response
+    except (urllib.error.URLError, OSError, ValueError) as error:
+        reason = getattr(error, "reason", error)
+        raise ProviderError(f"could not download {request.full_url}: {reason}") from error
+
+
+def detect_compression(head: bytes) -> str | None:
+    """Return a file's compression format from its first bytes, or None if it is not compressed."""
+    return next((name for name, magic in _ARCHIVES.items() if head.startswith(magic)), None)
+
+
+def has_signature(image_format: str, head: bytes) -> bool:
+    """Return whether a file starts with the signature of a format. An unknown format always matches."""
+    signatures = {"qcow2": head.startswith(b"QFI\xfb"), "raw": head[510:512] == b"\x55\xaa"}
+    signatures["iso"] = head[32769:32774] == b"CD001"
+    return signatures.get(image_format, True)
+
+
+def read_metadata(url: str) -> dict[str, Any]:
+    """Return an image's URL and, for an Image Factory URL, its schematic, version, platform and extensions."""
+    parts = urlsplit(url)
+    match = _IMAGE.fullmatch(parts.path)
+    if not match:
+        return {"url": url}
+    fields: dict[str, Any] = {name: match[name] for name in ("schematic", "version", "platform")}
+    fields["secure_boot"] = bool(match["secureboot"])
+    return {"url": url, **fields, "extensions": _extensions(f"{parts.scheme}://{parts.netloc}", match["schematic"])}
+
+
+def _extensions(factory: str, schematic: str) -> list[str] | None:
+    """Return a schematic's official extensions, or None if the factory does not provide them."""
+    try:
+        with urllib.request.urlopen(f"{factory}/schematics/{schematic}", timeout=_TIMEOUT) as response:  # noqa: S310
+            document = yaml.load(response.read(_MAX_SCHEMATIC_SIZE), Loader=yaml.CSafeLoader)
+    except (urllib.error.URLError, OSError, ValueError, yaml.YAMLError):
+        return None
+    listed = get(document, "customization", "systemExtensions", "officialExtensions", default=[])
+    return [str(name) for name in listed] if isinstance(listed, list) else None
+
 
 _DELETION_SECONDS = 20.0
 """In simulated seconds. This is an estimate."""

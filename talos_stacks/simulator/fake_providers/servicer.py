@@ -1,31 +1,28 @@
-"""Serve a fake provider over Pulumi's gRPC protocol.
+"""Serve a fake provider as a Pulumi plugin, over Pulumi's gRPC protocol.
 
 Every failure becomes a one-line error. An unexpected exception is reported by type and location, never by its text,
 which could contain a secret.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+import asyncio
+import contextlib
+import json
+import sys
+import traceback
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
+from typing import Any, NoReturn
 
+import grpc
 from google.protobuf import empty_pb2
 from google.protobuf.struct_pb2 import Struct
-from pulumi.runtime.proto import plugin_pb2, provider_pb2_grpc
+from pulumi.runtime.proto import plugin_pb2, provider_pb2, provider_pb2_grpc, status_pb2
 from pulumi.runtime.proto import provider_pb2 as proto
 
-from talos_stacks.simulator.fake_providers import bridge
-from talos_stacks.simulator.fake_providers.call import Call, Context, InitError
-from talos_stacks.simulator.fake_providers.configuration import plain_configuration
-from talos_stacks.simulator.fake_providers.difference import diff_response
-from talos_stacks.simulator.fake_providers.planning import (
-    ACTUAL,
-    actual_state,
-    configuration,
-    imported_inputs,
-    plan_update,
-    refreshed_inputs,
-    stored_state,
-    with_defaults,
-)
+from talos_stacks.engine.plugin.log import EngineLog
+from talos_stacks.engine.plugin.process import engine_address, serve_plugin
+from talos_stacks.simulator import control
+from talos_stacks.simulator.fake_providers import terraform
 from talos_stacks.simulator.fake_providers.resource import (
     PartialCreateError,
     Provider,
@@ -33,7 +30,7 @@ from talos_stacks.simulator.fake_providers.resource import (
     Resource,
     warn_with,
 )
-from talos_stacks.simulator.fake_providers.schema import Failure, check_properties, mark_secrets
+from talos_stacks.simulator.fake_providers.schema import Failure, Property, Scalar, check_properties, mark_secrets
 from talos_stacks.simulator.fake_providers.values import (
     UNKNOWN,
     Properties,
@@ -41,9 +38,145 @@ from talos_stacks.simulator.fake_providers.values import (
     decode,
     encode,
     has_unknown,
+    normalized,
     without_nulls,
 )
 from talos_stacks.state import urn_name, urn_type
+
+Context = grpc.aio.ServicerContext[Any, Any]
+
+
+class InitError(ProviderError):
+    """A failure after which Pulumi stores the resource's ``outputs``, with the message in ``initErrors``.
+
+    The source is ``initializationError`` in pulumi-terraform-bridge, pkg/tfbridge/provider.go.
+    """
+
+    def __init__(self, message: str, resource_id: str, outputs: Struct) -> None:
+        super().__init__(message)
+        self.status = status_pb2.Status(code=grpc.StatusCode.UNKNOWN.value[0], message=message)
+        detail = provider_pb2.ErrorResourceInitFailed(id=resource_id, properties=outputs, reasons=[message])
+        self.status.details.add().Pack(detail)
+
+
+class Call:
+    """The context manager for one call. It turns an exception into a gRPC status."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    async def __aenter__(self) -> None:
+        pass
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
+        """Report an unexpected exception by type and location only, since its text could contain a secret."""
+        if isinstance(error, InitError):
+            self._context.set_trailing_metadata((("grpc-status-details-bin", error.status.SerializeToString()),))
+        if isinstance(error, ProviderError):
+            await self._abort(grpc.StatusCode.UNKNOWN, str(error))
+        if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
+            frame = traceback.extract_tb(error.__traceback__)[-1]
+            location = f"{frame.filename.rsplit('/', 1)[-1]}:{frame.lineno}"
+            message = f"the fake provider failed: {type(error).__name__} at {location}"
+            with contextlib.suppress(control.ControlError):
+                await asyncio.to_thread(control.call, "defect", what=message)
+            await self._abort(grpc.StatusCode.INTERNAL, message)
+
+    async def _abort(self, code: grpc.StatusCode, message: str) -> NoReturn:
+        await self._context.abort(code, message)
+        raise AssertionError("abort returned")
+
+
+#: The keys that Pulumi adds to the provider's own.
+_PULUMI_KEYS = frozenset({"version", "pluginDownloadURL", "pluginChecksums", "__internal"})
+
+
+def plain_configuration(declared: Mapping[str, Property], config: Properties) -> Properties:
+    """Return ``config`` without Pulumi's own keys and with JSON text parsed. Invalid JSON is left unchanged."""
+    plain: Properties = {}
+    for name, value in config.items():
+        if name in _PULUMI_KEYS:
+            continue
+        expected = declared.get(name)
+        if expected is not None and expected.type != Scalar("string") and isinstance(value, str):
+            with contextlib.suppress(ValueError):
+                value = json.loads(value)
+        plain[name] = value
+    return plain
+
+
+def diff_response(state: Properties, planned: Properties, replaced: Collection[str]) -> proto.DiffResponse:
+    """Build a Diff response. Like the Talos provider, it leaves the detailed diff to Pulumi."""
+    names = changed_properties(state, planned)
+    kind = proto.DiffResponse.DIFF_SOME if names else proto.DiffResponse.DIFF_NONE
+    return proto.DiffResponse(changes=kind, diffs=names, replaces=list(replaced))
+
+
+ACTUAL = "__actual"
+"""After a failed update, the output with the values that the platform still has. It replaces the platform's API,
+from which a real provider reads them in a refresh and at the end of each update."""
+
+
+def with_defaults(resource: Resource, properties: Properties) -> Properties:
+    """Return a configuration or a state with the defaults that Terraform applies."""
+    result: Properties = terraform.with_scalar_defaults(properties, {**resource.defaults, **resource.plan_defaults})
+    return result
+
+
+def configuration(resource: Resource, inputs: Properties) -> Properties:
+    """Return checked inputs as the provider's code sees them."""
+    return with_defaults(resource, without_nulls(terraform.without_marks(inputs)))
+
+
+def stored_state(resource: Resource, outputs: Struct) -> Properties:
+    """Return the state in a resource's outputs. That of an earlier release of the lab may lack defaults."""
+    return with_defaults(resource, {name: value for name, value in decode(outputs).items() if name[:2] != "__"})
+
+
+def actual_state(resource: Resource, outputs: Struct) -> Properties:
+    """Return the state without the values that a failed update left in it."""
+    return decode(outputs).get(ACTUAL) or stored_state(resource, outputs)
+
+
+async def plan_update(
+    resource: Resource, request: proto.DiffRequest | proto.UpdateRequest
+) -> tuple[Properties, Properties, Properties]:
+    """Return the state of an existing resource, its new configuration, and the state after applying that."""
+    state, inputs = stored_state(resource, request.olds), configuration(resource, decode(request.news))
+    if not resource.uses_plugin_sdk:
+        inputs = terraform.with_ignored(inputs, state, request.ignoreChanges)
+        return state, inputs, await resource.plan(state, inputs)
+    only_outputs = resource.schema.outputs.keys() - resource.schema.inputs.keys()
+    inputs = terraform.with_computed(inputs, state, {*resource.optional_computed, *only_outputs})
+    inputs = without_nulls(terraform.with_ignored(inputs, state, request.ignoreChanges))
+    planned = await resource.plan(state, inputs)
+    # An import leaves an attribute null if the provider does not read it. Then even a default of false is a change.
+    filled = {name: planned[name] for name in resource.plan_defaults if state.get(name, "") is None and name in planned}
+    return state, inputs, terraform.with_stored_zeros(planned, state) | filled
+
+
+def refreshed_inputs(resource: Resource, inputs: Properties, before: Properties, now: Properties) -> Properties:
+    """Return the inputs with the drift that a refresh found."""
+    if resource.uses_plugin_sdk:
+        unhashed = {name: inputs[name] for name in resource.hashed if name in inputs}
+        refreshed: Properties = terraform.refreshed_inputs(inputs, now | unhashed)
+        return refreshed
+    result = dict(inputs)
+    for name in inputs.keys() & now.keys():
+        if now[name] != before.get(name) or now[name] == normalized(inputs[name]):
+            result[name] = now[name]
+    return result
+
+
+def imported_inputs(resource: Resource, state: Properties) -> Properties:
+    """Return the inputs of an imported resource."""
+    if resource.uses_plugin_sdk:
+        inputs = terraform.imported_inputs(
+            resource.schema.inputs, {**resource.defaults, **resource.plan_defaults}, state
+        )
+        return resource.adjust_imported_inputs(inputs, state)
+    return {name: state[name] for name in resource.schema.inputs if state.get(name) is not None}
+
 
 Log = Callable[[str, str], Awaitable[None]]
 
@@ -85,9 +218,9 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         async with Call(context):
             resource = self._resource(request.urn)
             inputs, declared = decode(request.news), resource.schema.inputs
-            failures = check_properties(declared, bridge.without_marks(inputs))
+            failures = check_properties(declared, terraform.without_marks(inputs))
             if resource.uses_plugin_sdk:
-                inputs = bridge.with_defaults(declared, resource.defaults, decode(request.olds), inputs)
+                inputs = terraform.with_defaults(declared, resource.defaults, decode(request.olds), inputs)
             else:
                 inputs = without_nulls(inputs)
             failures = failures or resource.check(urn_name(request.urn), configuration(resource, inputs))
@@ -251,3 +384,10 @@ def _outputs(resource: Resource, state: Properties) -> Struct:
 
 def _failures(failures: list[Failure]) -> list[proto.CheckFailure]:
     return [proto.CheckFailure(property=failure.property, reason=failure.reason) for failure in failures]
+
+
+def main(provider: Provider) -> None:
+    """Serve ``provider`` until Pulumi stops it or exits."""
+    log = EngineLog(engine_address(sys.argv[1:]))
+    with contextlib.suppress(KeyboardInterrupt):
+        asyncio.run(serve_plugin(Servicer(provider, log.warn, log.error)))

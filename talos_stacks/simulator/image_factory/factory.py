@@ -18,13 +18,15 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.image_factory.images import build_image
-from talos_stacks.simulator.image_factory.registry import SERVED, Registry, served_minor_version
-from talos_stacks.simulator.image_factory.schematic import (
+from talos_stacks.simulator.image_factory.images import (
     OFFICIAL_EXTENSIONS,
+    SERVED,
+    Registry,
     SchematicError,
+    build_image,
     canonicalize,
     schematic_id,
+    served_minor_version,
 )
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.settings import speed

@@ -1,21 +1,62 @@
-"""A simulated kubeadm cluster, which starts once, before any Talos machine boots."""
+"""A simulated kubeadm cluster and its VIP. It starts once, before any Talos machine boots."""
 
 import asyncio
 import shutil
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.kubeadm import kubespray
+from talos_stacks.simulator.kubeadm import phases
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
-from talos_stacks.simulator.kubeadm.keepalived import keepalived
-from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
-from talos_stacks.simulator.kubeadm.objects import objects
-from talos_stacks.simulator.kubeadm.phases import Kubeadm, KubeadmError
-from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
+from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment, KubeadmMachine
+from talos_stacks.simulator.kubeadm.phases import Kubeadm, KubeadmError, objects
+from talos_stacks.simulator.machine.environment import Simulation
+from talos_stacks.simulator.machine.invariants import TWO_OWNERS
 from talos_stacks.simulator.tools.kubernetes import KUBEADM
+
+OFF = "keepalived-off"
+"""The fault that stops keepalived on a machine."""
+_STOPPED = (OFF, "kube-vip-off")
+_INTERVAL = 0.5  # real seconds
+
+
+async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: Simulation) -> None:
+    """Keep the VIP on the first machine whose API server runs, until canceled. A working holder is not preempted.
+
+    keepalived is unaware of Talos's VIP election. If both claim the VIP, packets reach either, which is a violation.
+    """
+    holder: KubeadmMachine | None = None
+    reported = False
+    while True:
+        eligible = [
+            machine
+            for machine in machines
+            if machine.control_plane and machine.control_plane.running and not any(map(machine.fault, _STOPPED))
+        ]
+        if holder and holder not in eligible:
+            if holder.control_plane:
+                holder.control_plane.release(ip)
+            holder.record(JournalEvent.VIP_RELEASED, ip=ip)
+            holder = None
+        if eligible and not holder and eligible[0].control_plane and await eligible[0].control_plane.hold(ip):
+            holder = eligible[0]
+            holder.record(JournalEvent.VIP_TAKEN, ip=ip)
+        rival = next(_talos_candidates(ip, simulation), "") if holder else ""
+        if holder and rival and not reported:
+            simulation.journal.violation(TWO_OWNERS, rival, ip=ip, other=holder.name)
+        reported = bool(rival)
+        await asyncio.sleep(_INTERVAL)
+
+
+def _talos_candidates(ip: str, simulation: Simulation) -> Iterator[str]:
+    """Yield the Talos machines that would claim the VIP. Any of them with a healthy etcd member can be elected."""
+    for machine in simulation.machines.values():
+        session = machine.session
+        if session and session.etcd and session.etcd.healthy and any(vip.ip == ip for vip in session.vips):
+            yield machine.name
+
 
 _START_TIMEOUT = 180.0  # real seconds
 
@@ -70,7 +111,7 @@ class KubeadmCluster:
                     await asyncio.sleep(0.1)
                 await self._kubeadm.install_addons(first, founder.root)
                 if site.description.is_kubespray and founder.control_plane:
-                    await kubespray.use_local_proxy(founder.control_plane)
+                    await phases.use_local_proxy(founder.control_plane)
                 while not all(machine.kubelet.ready for machine in self.machines):
                     await asyncio.sleep(0.1)
         except TimeoutError as error:

@@ -1,13 +1,128 @@
-"""Run phases of the real kubeadm to write control plane files and to populate a new cluster."""
+"""Write the files and objects of a new cluster: with phases of the real kubeadm, and as Kubespray adds to them."""
 
 import asyncio
+import base64
+import hashlib
+import json
 import os
+import re
 import shutil
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm import kubespray
+from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
+
+_ADMINISTRATORS = "kubeadm:cluster-admins"
+_RBAC = "rbac.authorization.k8s.io"
+_PLUGIN = "network-plugin"
+API_ADDRESS = "kubernetes-services-endpoint"
+"""The optional ConfigMap from which the plugin, like Calico, takes the address of the API."""
+
+
+def objects() -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield API path and object of the role binding for ``admin.conf`` (from ``kubeadm init``) and of a CNI plugin."""
+    yield (
+        f"/apis/{_RBAC}/v1/clusterrolebindings",
+        {
+            "apiVersion": f"{_RBAC}/v1",
+            "kind": "ClusterRoleBinding",
+            "metadata": {"name": _ADMINISTRATORS},
+            "subjects": [{"kind": "Group", "name": _ADMINISTRATORS, "apiGroup": _RBAC}],
+            "roleRef": {"kind": "ClusterRole", "name": "cluster-admin", "apiGroup": _RBAC},
+        },
+    )
+    yield (
+        "/apis/apps/v1/namespaces/kube-system/daemonsets",
+        {
+            "apiVersion": "apps/v1",
+            "kind": "DaemonSet",
+            "metadata": {"name": _PLUGIN},
+            "spec": {
+                "selector": {"matchLabels": {"k8s-app": _PLUGIN}},
+                "template": {"metadata": {"labels": {"k8s-app": _PLUGIN}}, "spec": _cni_pod_spec()},
+            },
+        },
+    )
+
+
+def _cni_pod_spec() -> dict[str, Any]:
+    """Return a pod spec that runs on every Node, ready or not, and mounts the CNI configuration directory."""
+    return {
+        "hostNetwork": True,
+        "priorityClassName": "system-node-critical",
+        "tolerations": [{"operator": "Exists"}],
+        "containers": [
+            {
+                "name": _PLUGIN,
+                "image": f"registry.example.com/{_PLUGIN}:v1",
+                "envFrom": [{"configMapRef": {"name": API_ADDRESS, "optional": True}}],
+                "volumeMounts": [{"name": "cni", "mountPath": "/host/etc/cni/net.d"}],
+            }
+        ],
+        "volumes": [{"name": "cni", "hostPath": {"path": "/etc/cni/net.d", "type": "DirectoryOrCreate"}}],
+    }
+
+
+_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
+
+
+def write_files(root: Path, token: str) -> None:
+    """Link a control plane node's PKI folder, and write the files that Kubespray's flags refer to.
+
+    The encryption key is derived from the cluster's random ``token``, so that all nodes get the same one.
+    """
+    kubernetes = root / "etc/kubernetes"
+    (kubernetes / "ssl").mkdir(parents=True, mode=0o700, exist_ok=True)
+    if not (kubernetes / "pki").is_symlink():
+        (kubernetes / "pki").symlink_to("ssl")
+    scheduler = {
+        "apiVersion": "kubescheduler.config.k8s.io/v1",
+        "kind": "KubeSchedulerConfiguration",
+        "clientConnection": {"kubeconfig": str(kubernetes / "scheduler.conf")},
+    }
+    (kubernetes / "kubescheduler-config.yaml").write_text(json.dumps(scheduler))
+    key = {"name": "key", "secret": base64.b64encode(hashlib.sha256(token.encode()).digest()).decode()}
+    encryption = {
+        "apiVersion": "apiserver.config.k8s.io/v1",
+        "kind": "EncryptionConfiguration",
+        "resources": [{"resources": ["secrets"], "providers": [{"secretbox": {"keys": [key]}}, {"identity": {}}]}],
+    }
+    file = kubernetes / "ssl/secrets_encryption.yaml"
+    file.touch(mode=0o600)
+    file.write_text(json.dumps(encryption))
+
+
+def local_proxy() -> dict[str, Any]:
+    """Return the static pod that forwards a worker's 127.0.0.1:6443 to the control plane nodes."""
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": "nginx-proxy", "labels": {"k8s-app": "kube-nginx"}},
+        "spec": {"containers": [{"name": "nginx-proxy", "image": "docker.io/library/nginx:alpine"}]},
+    }
+
+
+async def use_local_proxy(control_plane: KubeadmControlPlane) -> None:
+    """Point kube-proxy and the CNI plugin at the local proxy. Raises LabError."""
+    path = f"{_CONFIG_MAPS}/kube-proxy"
+    kube_proxy = await control_plane.call(path)
+    responses = []
+    if kube_proxy is None or kube_proxy.status != 404:  # the ClusterConfiguration can disable kube-proxy
+        responses.append(kube_proxy)
+    if kube_proxy and kube_proxy.status == 200:
+        server = f"server: https://127.0.0.1:{KUBERNETES_API_PORT}"
+        kubeconfig = re.sub("server: .*", server, kube_proxy.json()["data"]["kubeconfig.conf"])
+        responses.append(await control_plane.call(path, "PATCH", {"data": {"kubeconfig.conf": kubeconfig}}))
+    address = {"KUBERNETES_SERVICE_HOST": "localhost", "KUBERNETES_SERVICE_PORT": str(KUBERNETES_API_PORT)}
+    config_map = {"metadata": {"name": API_ADDRESS}, "data": address}
+    responses.append(await control_plane.call(_CONFIG_MAPS, "POST", config_map))
+    if any(response is None or response.status not in (200, 201) for response in responses):
+        raise LabError("the kubeadm cluster did not accept the address of Kubespray's local proxy")
+
 
 _SHARED = ("ca", "front-proxy-ca", "etcd/ca", "sa")
 """The key pairs that all control plane nodes share."""
@@ -34,7 +149,7 @@ class Kubeadm:
         kubernetes = root / "etc/kubernetes"
         pki, manifests = kubernetes / "pki", kubernetes / "manifests"
         if self._spec.is_kubespray:
-            kubespray.write_files(root, self._token)
+            write_files(root, self._token)
         for folder in (pki / "etcd", manifests, root / "var/lib/etcd"):
             folder.mkdir(parents=True, mode=0o700, exist_ok=True)
         if shared := first / "etc/kubernetes/pki" if first else self._spec.ca_folder:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.engine import processes
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.locks import hold
@@ -20,22 +21,62 @@ from talos_stacks.machinery.releases.versions import read_version
 from talos_stacks.project.release import installed_release
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.reading import (
+from talos_stacks.simulator.kubeadm.description import (
     KUBEADM_VARIABLE,
     lacks_encryption_keys,
     read_cluster_configuration,
     runs_older_etcd,
 )
-from talos_stacks.simulator.lab import plugins, project
-from talos_stacks.simulator.lab.bmcs import check_bmcs
-from talos_stacks.simulator.lab.guests import check_guests, guests_of, hosted_stacks
-from talos_stacks.simulator.networking import namespace, network
+from talos_stacks.simulator.lab import exec as plugins
+from talos_stacks.simulator.lab import project
+from talos_stacks.simulator.lab.overrides import check_bmcs, check_guests, guests_of, hosted_stacks
+from talos_stacks.simulator.networking import namespace
 from talos_stacks.simulator.run import FORMAT, SETTINGS_FILE, Run
 from talos_stacks.simulator.settings import HOME, is_enabled, speed
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
 from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
 from talos_stacks.topology.platforms import PLATFORMS
+
+
+def should_isolate(stack: StackFile, log: Callable[[str], None]) -> bool:
+    """Return whether to use an isolated namespace. Without one, only a stack on loopback addresses can run."""
+    reason = "LAB_NETWORK=loopback is set" if is_enabled("LAB_NETWORK") else namespace.unavailable_reason()
+    if reason is None:
+        return True
+    if stack.kubeadm:
+        raise LabError(f"{stack.path.name} has a kubeadm cluster, which needs an isolated network, but {reason}")
+    if stack.leaves_topology_to_program:  # The program may have any addresses, also those of real machines.
+        raise LabError(f"{stack.path.name} has no cluster, so its lab needs an isolated network, but {reason}")
+    non_loopback = namespace.needs_namespace(stack.addresses)
+    if non_loopback:
+        raise LabError(
+            f"{stack.path.name} uses addresses outside 127.0.0.0/8 ({join_names(non_loopback, limit=3)}), "
+            f"which need an isolated network, but {reason}"
+        )
+    if stack.cluster and stack.platform not in ("bare-metal", "proxmox"):
+        # The program calls a cloud's API itself, and only the namespace keeps those calls from the real cloud.
+        raise LabError(f"{stack.path.name} is on {stack.platform}, which needs an isolated network, but {reason}")
+    unavailable = [str(address) for address in stack.addresses if not namespace.can_listen(str(address))]
+    if unavailable:
+        aliases = "; ".join(f"sudo ifconfig lo0 alias {address}" for address in unavailable)
+        raise LabError(f"cannot listen on {join_names(unavailable)}, and {reason}; on macOS, run: {aliases}")
+    log(f"==> running without an isolated network ({reason}), since the stack uses only loopback addresses")
+    return False
+
+
+def check_ports_free(stack: StackFile) -> None:
+    """Raise LabError if a port that the lab needs is in use. An isolated network needs no such check."""
+    in_use = [
+        format_host_port(address, port) for address, port in stack.listeners if not namespace.can_listen(address, port)
+    ]
+    if in_use:
+        raise LabError(
+            f"the lab for stack {stack.name} cannot listen on {join_names(in_use, limit=3)}: address in use. If a lab "
+            "of another checkout is running, run `talos-stacks lab down` there;"
+            " otherwise stop the process that uses the port"
+        )
+
 
 _START_TIMEOUT = 30.0  # seconds
 _KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up
@@ -119,9 +160,9 @@ def _lifecycle_lock(run: Run, log: Log) -> AbstractContextManager[None]:
 
 
 def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: StackFile | None) -> None:
-    isolated = network.should_isolate(stack, log)
+    isolated = should_isolate(stack, log)
     if upcoming and not isolated:
-        network.should_isolate(upcoming, lambda _: None)  # raises if only that version needs an isolated network
+        should_isolate(upcoming, lambda _: None)  # raises if only that version needs an isolated network
     for version in (stack, upcoming or stack):
         check_bmcs(version, is_isolated=isolated)
     pulumi = _real_pulumi(log)
@@ -130,7 +171,7 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or is_enabled("LAB_KUBERNETES") else None
     _stop(run)  # a crashed lab, or one that is replaced
     if not isolated:
-        network.check_ports_free(stack)
+        check_ports_free(stack)
     machines = len(stack.hardware(upcoming))  # an invalid inventory stops the start here
     run.create()
     run.save(

@@ -28,11 +28,8 @@ from talos_stacks.simulator import control
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.simulator.lab import plugins
-from talos_stacks.simulator.lab.bmcs import redirect_bmcs
-from talos_stacks.simulator.lab.guests import guests_of, hosted_stacks
-from talos_stacks.simulator.lab.health_checks import fit_checks
-from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.simulator.lab import exec as plugins
+from talos_stacks.simulator.lab.overrides import Passphrase, fit_checks, guests_of, hosted_stacks, redirect_bmcs
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import StackError, StackFile, read, strings_in

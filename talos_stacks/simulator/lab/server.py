@@ -5,7 +5,7 @@ import contextlib
 import json
 import logging
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -13,22 +13,94 @@ from typing import Any
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.faults import Faults, unsupported_reason
-from talos_stacks.simulator.image_factory.registry import Registry
+from talos_stacks.simulator.image_factory.images import Registry
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
-from talos_stacks.simulator.lab.hardware import read_hardware
-from talos_stacks.simulator.lab.history import is_deployed
-from talos_stacks.simulator.lab.inputs import named_schematics
-from talos_stacks.simulator.lab.storage_layout import LayoutReader
+from talos_stacks.simulator.lab.history import is_deployed, named_schematics
+from talos_stacks.simulator.lab.overrides import available_presets, checks_in
 from talos_stacks.simulator.lab.targets import TargetInvariants
+from talos_stacks.simulator.machine import fitting
+from talos_stacks.simulator.machine.block.install_disk import path_expression, selector_expression
+from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.environment import Simulation
-from talos_stacks.simulator.machine.hardware import read_disk
+from talos_stacks.simulator.machine.hardware import ANY_DEVICE, DATA_DISKS, PORTS, Hardware, read_disk
 from talos_stacks.simulator.machine.machine import SimulatedMachine
+from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.settings import is_enabled
-from talos_stacks.simulator.stackfile import StackError, read
+from talos_stacks.simulator.settings import is_enabled, storage_systems
+from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
+from talos_stacks.topology.disk import Disk as StackDisk
+from talos_stacks.topology.node_ranges import mapping
+
+
+def read_hardware(description: Mapping[str, Any]) -> Hardware:
+    """Return hardware that grows to fit a configuration. Only an install disk from the stack file is fixed."""
+    values = {"assumes": ANY_DEVICE, **description}
+    if (listed := values.pop("listed_disks", None)) and listed[0]:
+        values |= {"disks": _disks(listed), "assumes": (DATA_DISKS, PORTS)}
+    return Hardware.read(values)
+
+
+def _disks(entries: Sequence[object]) -> list[Disk]:
+    """Return a disk for each entry. The first is the install disk."""
+    install, *others = map(_selector, entries)
+    blank = Disk("/dev/nvme0n1", transport="nvme") if "nvme" in install else Disk()
+    disks = [fitting.fit_disk(install, blank, is_system=True) or blank]
+    for selector in others:
+        if disk := fitting.new_disk(selector, disks):
+            disks.append(disk)
+    return disks
+
+
+def _selector(raw: object) -> str:
+    """Return a disk of the stack file as a CEL selector. An invalid one matches nothing."""
+    entry = {"path": raw} if isinstance(raw, str) and raw.startswith("/dev/") else mapping(raw)
+    keys = {key: value for key, value in entry.items() if isinstance(value, str)}
+    try:
+        if "busPath" in keys:
+            keys["busPath"] = str(StackDisk.model_validate({"ambiguous": True, "busPath": keys["busPath"]}).bus_path)
+        terms = [keys.get("match") or selector_expression(keys)] if keys else ["false"]
+    except ValueError:
+        return "false"
+    return " && ".join([*terms, path_expression(keys["path"])] if "path" in keys else terms)
+
+
+class LayoutReader:
+    """Follows the lab's stack file. A system stays installed when its health check is removed."""
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self._chosen = storage_systems()
+        self._repairs_disks = is_enabled("LAB_LONGHORN_DISKS")
+        self._layout = StorageLayout(self._chosen or frozenset())
+        self._version: tuple[Path, int] | None = None
+
+    def __call__(self) -> StorageLayout:
+        """Return the current layout. A stack file that cannot be read changes nothing."""
+        with contextlib.suppress(KeyError, OSError, StackError):
+            root = Path(self._run.settings()["root"])
+            version = root, path_of(self._run.stack, root).stat().st_mtime_ns
+            if version != self._version:
+                self._version = version
+                self._layout = self._layout_of(read(self._run.stack, root))
+        return self._layout
+
+    def _layout_of(self, stack: StackFile) -> StorageLayout:
+        presets = [check.get("preset") for check in checks_in(stack.cluster)]
+        systems = self._layout.systems.union(
+            name for name in available_presets(self._run.settings()) if name in presets
+        )
+        has_workers = stack.leaves_topology_to_program or len(stack.control_planes) < len(stack.nodes)
+        return StorageLayout(
+            systems if self._chosen is None else self._chosen,
+            {str(node.get("name")): str(node.get("zone") or "") for node in stack.nodes},
+            bool(stack.cluster.get("allowSchedulingOnControlPlanes", not has_workers)),
+            self._repairs_disks,
+            deletes_volumes=stack.platform == "proxmox",
+        )
+
 
 _MAX_REQUEST_SIZE = 1 << 20
 """The size limit of a request, in bytes."""

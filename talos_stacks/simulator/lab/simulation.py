@@ -21,12 +21,12 @@ from urllib.parse import urlsplit
 from talos_stacks.core.process import tune_garbage_collector
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.networking import external_network, namespace, remote_access
+from talos_stacks.simulator.networking import external_network, namespace
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile, read
 
 if TYPE_CHECKING:
-    from talos_stacks.simulator.image_factory.registry import Registry
+    from talos_stacks.simulator.image_factory.images import Registry
     from talos_stacks.simulator.lab.server import Simulator
 
 
@@ -83,8 +83,8 @@ def _start_factories(
 async def _start_kubeadm_cluster(simulator: "Simulator", stack: StackFile, settings: dict[str, Any]) -> None:
     """Start the kubeadm cluster that the stack migrates from. It must exist before the Talos machines."""
     from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
-    from talos_stacks.simulator.kubeadm.reading import lacks_encryption_keys, read_cluster_spec
-    from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
+    from talos_stacks.simulator.kubeadm.description import lacks_encryption_keys, read_cluster_spec
+    from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment
     from talos_stacks.simulator.tools.kubernetes import version_in
 
     spec = read_cluster_spec(stack, version_in(Path(settings["kubernetes"])), settings["kubeadm"])
@@ -102,8 +102,8 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
 
     ``upcoming`` is the version of the stack that a rehearsal applies next. Its services and disks exist from the start.
     """
+    from talos_stacks.simulator.cloud import scaleway
     from talos_stacks.simulator.cloud.objectstorage import serve
-    from talos_stacks.simulator.cloud.scaleway import api as scaleway
     from talos_stacks.simulator.lab.defects import recording_defects
     from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
     from talos_stacks.simulator.lab.server import Simulator, listen
@@ -132,7 +132,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         if "outside" in settings and stack.platform == "scaleway":
             await scaleway.serve(run, stack, settings["outside"], simulator.simulation, upcoming)
         balancer = await start_load_balancer(stack, simulator.is_ready, upcoming)
-        await remote_access.serve((stack, upcoming), simulator.is_ready, settings.get("remote"))
+        await external_network.serve((stack, upcoming), simulator.is_ready, settings.get("remote"))
         server = await listen(simulator, run.socket)
         if stack.kubeadm:
             await _start_kubeadm_cluster(simulator, stack, settings)
@@ -175,7 +175,7 @@ def main(arguments: list[str]) -> int:
             settings["outside"] = external_network.create_namespace()
             run.save(outside=settings["outside"])
         if settings["sealed"] and (stack.remote_forwards() or upcoming.remote_forwards()):
-            addresses = {address for address, _ in remote_access.reachable_ports((stack, upcoming))}
+            addresses = {address for address, _ in external_network.reachable_ports((stack, upcoming))}
             settings["remote"] = external_network.create_namespace(addresses)
             run.save(remote=settings["remote"])
         with contextlib.suppress(KeyboardInterrupt):

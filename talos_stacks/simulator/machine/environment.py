@@ -9,7 +9,7 @@ from pathlib import Path
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
-from talos_stacks.simulator.image_factory.registry import Registry
+from talos_stacks.simulator.image_factory.images import Registry
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.detached_volume import DetachedVolume
 from talos_stacks.simulator.machine.discovery import Discovery

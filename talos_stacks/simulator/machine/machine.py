@@ -21,7 +21,7 @@ from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
 from talos_stacks.simulator.machine.system_disk import BootEntry
-from talos_stacks.simulator.networking.loopback import without_route
+from talos_stacks.simulator.networking.namespace import without_route
 
 
 class SimulatedMachine(MachineState):

@@ -4,7 +4,7 @@ import shutil
 from collections.abc import Collection
 from pathlib import Path
 
-from talos_stacks.simulator.image_factory.schematic import kernel_arguments_in
+from talos_stacks.simulator.image_factory.images import kernel_arguments_in
 from talos_stacks.simulator.journal import Details, Erasure, JournalEvent
 from talos_stacks.simulator.machine import kernel
 from talos_stacks.simulator.machine.block.partitions import Partitions

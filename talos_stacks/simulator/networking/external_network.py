@@ -1,4 +1,4 @@
-"""The simulated Internet, for stacks that reach their nodes through a gateway or Talos endpoints.
+"""The simulated Internet, for stacks that reach their nodes through a gateway, Talos endpoints or ``remoteAccess``.
 
 It is a second isolated network namespace. Only forwarded ports are reachable there: those of public services, and the
 gateway's open port forwards.
@@ -6,11 +6,15 @@ gateway's open port forwards.
 
 import contextlib
 import os
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
+from ipaddress import IPv4Address, IPv4Network
+from typing import Any
 
-from talos_stacks.simulator.networking import loopback
+from talos_stacks.simulator.networking import namespace
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from talos_stacks.simulator.networking.namespace import CLONE_NEWNET, call_libc
+from talos_stacks.simulator.stackfile import StackFile
+from talos_stacks.topology.node_ranges import mapping
 
 _OWN_NETWORK = "/proc/self/ns/net"
 
@@ -22,11 +26,11 @@ def create_namespace(addresses: Collection[str] = ()) -> int:
     """
     with _restore_network():
         call_libc("unshare", CLONE_NEWNET)
-        loopback.up()
+        namespace.up()
         for address in addresses:
-            loopback.make_address_local(address)
+            namespace.make_address_local(address)
         if not addresses:
-            loopback.make_all_addresses_local()
+            namespace.make_all_addresses_local()
         return os.open(_OWN_NETWORK, os.O_RDONLY)
 
 
@@ -46,7 +50,7 @@ class ExternalNetwork:
         """Pass the connections to an external address and port to a proxy. Raises OSError if the port is in use."""
         with _restore_network():
             call_libc("setns", self._network, CLONE_NEWNET)
-            listener = loopback.create_listener(address, port)
+            listener = namespace.create_listener(address, port)
         self._forwards[address, port] = proxy
         await proxy.accept_from(listener)
 
@@ -64,3 +68,45 @@ def _restore_network() -> Iterator[None]:
     finally:
         call_libc("setns", original, CLONE_NEWNET)
         os.close(original)
+
+
+ANY_CLIENT = IPv4Address("198.51.100.7")
+
+
+def workstation_address(stack: StackFile) -> IPv4Address:
+    """Return an address that the stack admits to the Talos API, and if possible to the Kubernetes API as well."""
+    firewall = mapping(stack.cluster.get("firewall"))
+    talos = _networks(firewall.get("talosApi"))
+    kubernetes = _networks(firewall.get("kubernetesApi"))
+    candidates = [network[-1] for network in (*talos, *kubernetes)]
+    for address in candidates:
+        if any(address in network for network in talos) and any(address in network for network in kubernetes):
+            return address
+    return talos[0][-1] if talos else ANY_CLIENT
+
+
+def _networks(value: Any) -> list[IPv4Network]:
+    texts = value if isinstance(value, list) else [value]
+    return [IPv4Network(text, strict=False) for text in texts if text and ":" not in text]
+
+
+def reachable_ports(stacks: Sequence[StackFile]) -> set[tuple[str, int]]:
+    """Return the addresses and ports that a remote operator reaches: those in ``remoteAccess``, and the services."""
+    return {
+        listener
+        for stack in stacks
+        for listener in (*stack.remote_forwards(), *stack.public_services, (stack.cloud_address, stack.cloud_port))
+    }
+
+
+async def serve(stacks: Sequence[StackFile], is_ready: Callable[[str], bool], network: int | None) -> None:
+    """Start the forwards. ``network`` is the file descriptor of the remote network, if the lab has one."""
+    served = {listener for stack in stacks for listener in stack.listeners}
+    forwards = {listener: target for stack in stacks for listener, target in stack.remote_forwards().items()}
+    for listener, (addresses, port) in forwards.items():
+        if listener not in served:
+            await LoadBalancer(addresses, port, is_ready).listen(*listener)
+    if network is not None:
+        remote = ExternalNetwork(network)
+        for listener in reachable_ports(stacks):
+            await remote.forward(*listener, *listener)

@@ -7,7 +7,7 @@ import socket
 from collections.abc import Callable, Sequence
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.simulator.networking import loopback
+from talos_stacks.simulator.networking import namespace
 from talos_stacks.simulator.stackfile import StackFile
 
 _CHUNK = 1 << 16  # bytes
@@ -33,7 +33,7 @@ class LoadBalancer:
 
     async def listen(self, address: str, port: int) -> None:
         """Listen on an address. Raises OSError if that fails."""
-        await self.accept_from(loopback.create_listener(address, port))
+        await self.accept_from(namespace.create_listener(address, port))
 
     async def accept_from(self, listener: socket.socket) -> None:
         """Accept connections from a listening socket, which may belong to another network namespace."""
@@ -99,7 +99,7 @@ async def start_load_balancer(
             addresses = version.host_addresses().get(version.endpoint_host, ())
             listeners |= {(address, version.endpoint_port) for address in addresses}
     for address, port in listeners:
-        if address not in managed and loopback.can_listen(address):  # the host may lack IPv6
+        if address not in managed and namespace.can_listen(address):  # the host may lack IPv6
             await balancer.listen(address, port)
     return balancer
 

@@ -24,15 +24,23 @@ from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
-from talos_stacks.simulator.lab.health_checks import describe_unsimulated
 from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
+from talos_stacks.simulator.lab.overrides import describe_unsimulated
 from talos_stacks.simulator.rehearsal import html_summary, report
-from talos_stacks.simulator.rehearsal.base import NO_TARGET, Base, NoBase, base_revision, check_out, digest_working_tree
-from talos_stacks.simulator.rehearsal.crash import first_defect, simulator_failure
-from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
-from talos_stacks.simulator.rehearsal.starting_point import RunningLab, StartingPoint, choose
-from talos_stacks.simulator.rehearsal.update import deploy
+from talos_stacks.simulator.rehearsal.base import (
+    NO_TARGET,
+    Base,
+    NoBase,
+    RunningLab,
+    StartingPoint,
+    base_revision,
+    check_out,
+    choose,
+    digest_working_tree,
+)
+from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, Stage
+from talos_stacks.simulator.rehearsal.update import deploy, first_defect, simulator_failure
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 

@@ -1,11 +1,13 @@
-"""Format the lab's terminal output, and write the cluster's credentials to files."""
+"""Format the lab's terminal output, and keep the cluster's credentials current in the lab's files."""
 
 import json
 import shlex
 import shutil
 import sys
 import textwrap
-from collections.abc import Mapping, Sequence
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +19,9 @@ from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator import control, journal
+from talos_stacks.simulator.lab.history import update_files
 from talos_stacks.simulator.rehearsal import narrative
-from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome
+from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome
 from talos_stacks.simulator.rehearsal.replay import History
 from talos_stacks.simulator.run import Run
 
@@ -197,3 +200,39 @@ def _violation(entry: Mapping[str, Any]) -> str:
     details = {key: value for key, value in entry.items() if key not in ("n", "at", "event", "machine", "invariant")}
     detail = " ".join(f"{key}={value}" for key, value in details.items())
     return f"{entry.get('at', '')} {entry.get('machine', '')} {entry.get('invariant', '')} {detail}".strip()
+
+
+_POLL_SECONDS = 0.1
+
+
+@contextmanager
+def current_credentials(run: Run) -> Iterator[None]:
+    """Write the credentials of each update that ended before the block, or that ends in it."""
+    stopped, handled = threading.Event(), 0.0
+
+    def refresh() -> None:
+        nonlocal handled
+        with suppress(FileNotFoundError):  # the lab was stopped
+            updated = max((file.stat().st_mtime for file in update_files(run)[:1]), default=0.0)
+            if updated > max(handled, _written_at(run)):
+                handled = updated
+                write_credentials(run)
+
+    def watch() -> None:
+        while not stopped.wait(_POLL_SECONDS):
+            refresh()
+
+    refresh()
+    watcher = threading.Thread(target=watch, daemon=True)
+    watcher.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        watcher.join()
+    refresh()
+
+
+def _written_at(run: Run) -> float:
+    paths = (run.folder / name for name in CREDENTIALS)
+    return min(path.stat().st_mtime if path.exists() else 0.0 for path in paths)

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import is_running
+from talos_stacks.simulator.fake_providers.proxmoxve import power
+from talos_stacks.simulator.fake_providers.proxmoxve.power import is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.careless.clusters import Json
 
@@ -50,7 +50,7 @@ class Datacenter:
         return vm
 
     def take_down(self, host: str) -> None:
-        asyncio.run(hosts.take_down(self.store, self.machines, host))
+        asyncio.run(power.take_down(self.store, self.machines, host))
 
     def bring_up(self, host: str) -> None:
-        asyncio.run(hosts.bring_up(self.store, self.machines, host))
+        asyncio.run(power.bring_up(self.store, self.machines, host))

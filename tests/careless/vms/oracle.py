@@ -8,8 +8,7 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from talos_stacks.simulator.fake_providers.proxmoxve import volumes
-from talos_stacks.simulator.fake_providers.proxmoxve.hosts import is_online
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import static_address
+from talos_stacks.simulator.fake_providers.proxmoxve.power import is_online, static_address
 from tests.careless.clusters import Json
 from tests.careless.effects import mentions
 

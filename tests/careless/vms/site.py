@@ -5,7 +5,7 @@ from pathlib import Path
 import yaml
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import hardware
+from talos_stacks.simulator.fake_providers.proxmoxve.power import hardware
 from talos_stacks.simulator.fake_providers.proxmoxve.site import DESCRIPTION
 from tests.careless.clusters import Json
 from tests.careless.site import Site

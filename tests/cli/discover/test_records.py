@@ -8,7 +8,7 @@ from talos_stacks.clients.talos.hardware import Link
 from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint, fingerprints
 from talos_stacks.project.inventory import InventoryError, read_records
 from talos_stacks.simulator import stackfile
-from talos_stacks.simulator.lab.hardware import read_hardware
+from talos_stacks.simulator.lab.server import read_hardware
 from talos_stacks.simulator.rehearsal.base import check_out
 from tests.advice.following import own_command
 from tests.cli.discover.support import CONTROL_PLANE, HEAD, NET, disk, inventory_in, machine, write_project

@@ -14,8 +14,8 @@ import pytest
 from talos_stacks.cli.output.html_report import Page, grouped, html
 from talos_stacks.cli.output.html_report.axis import Axis
 from talos_stacks.simulator.journal import Entry
-from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
-from talos_stacks.simulator.rehearsal.timeline import build_lanes
+from talos_stacks.simulator.rehearsal.html_summary import build_lanes
+from talos_stacks.simulator.rehearsal.narrative import Kind, Outcome
 from tests.checkout import ROOT
 from tests.simulator.recorded import (
     FAILURE,

@@ -8,8 +8,7 @@ import pytest
 
 from talos_stacks.clients.openstack import Session
 from talos_stacks.clients.scaleway import Client
-from talos_stacks.simulator.cloud.openstack.boot_volumes import BootVolumes
-from talos_stacks.simulator.cloud.openstack.compute import Compute
+from talos_stacks.simulator.cloud.openstack.compute import BootVolumes, Compute
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.store import Store
 from tests.simulator.scaleway_api import LabApi, answer_with

@@ -17,7 +17,7 @@ from talos_stacks.components.state.previous import PreviousState, StateReader
 
 from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.lifecycle.node import direct_route
-from talos_stacks.simulator.fake_providers.proxmoxve.hosts import is_online
+from talos_stacks.simulator.fake_providers.proxmoxve.power import is_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import resource_kind, resource_name
 from tests.components.mocked import adopted_server, run_program, standard_program

@@ -3,7 +3,7 @@
 import re
 import shlex
 
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts
+from talos_stacks.simulator.fake_providers.proxmoxve import power
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 
 
@@ -20,7 +20,7 @@ def follow(stack, message):
 def _run(proxmox, words):
     vms = proxmox["vms"]
     if words[0] == "qm":
-        assert hosts.is_online(proxmox, vms[words[2]]["node"])
+        assert power.is_online(proxmox, vms[words[2]]["node"])
     match words:
         case ["qm", "stop", number]:
             vms[number]["running"] = False

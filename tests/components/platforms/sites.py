@@ -62,10 +62,10 @@ class _Buckets:
 
 
 def _openstack(site: Site) -> Provider:
-    from talos_stacks.simulator.fake_providers.openstack import cloud, existing, provider
+    from talos_stacks.simulator.fake_providers.openstack import cloud, provider
 
     store = Store("openstack", ("things",), site.path)
-    return provider.Openstack(cloud.Cloud(site.machines, store, site.preexisting(existing.from_cluster)))
+    return provider.Openstack(cloud.Cloud(site.machines, store, site.preexisting(cloud.from_cluster)))
 
 
 def _proxmox(site: Site) -> Provider:
@@ -75,11 +75,11 @@ def _proxmox(site: Site) -> Provider:
 
 
 def _scaleway(site: Site) -> Provider:
-    from talos_stacks.simulator.fake_providers.scaleway import cloud, existing, provider
+    from talos_stacks.simulator.fake_providers.scaleway import cloud, provider
     from tests.simulator.scaleway_api import LabApi
 
     store = Store("scaleway", ("things",), site.path)
-    scaleway = cloud.Cloud(site.machines, store, site.preexisting(existing.from_cluster), site.buckets)
+    scaleway = cloud.Cloud(site.machines, store, site.preexisting(cloud.from_cluster), site.buckets)
     api = LabApi(site.path.parent)
     scaleway.call_api = lambda method, path, body: api.send(method, path, json.dumps(body).encode())
     return provider.Scaleway(scaleway)

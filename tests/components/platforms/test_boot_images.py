@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from pulumi.runtime.rpc import UNKNOWN
 
-from talos_stacks.simulator.fake_providers.openstack.image import Image
+from talos_stacks.simulator.fake_providers.openstack.storage import Image
 from tests.components.mocked import requests
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import SECRETS, Site

@@ -5,7 +5,7 @@ import asyncio
 import pulumi
 import pytest
 
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts
+from talos_stacks.simulator.fake_providers.proxmoxve import power
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.state.report.machine_text import describe_change
@@ -88,7 +88,7 @@ def test_plan_describes_a_held_vm_on_a_dead_host_from_the_state(hold_worker, tmp
     cluster = small_cluster("proxmox")
     cluster["nodes"][1]["host"] = "pve2"
     stack = hold_worker(cluster)
-    asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve2"))
+    asyncio.run(power.take_down(Store(stack.site.path), stack.site.machines, "pve2"))
     # This harness never bootstraps etcd, and a first update needs every host.
     monkeypatch.setattr("talos_stacks.components.nodes.proxmox.outage._Site.first_update_errors", lambda *_: ())
     request_report(tmp_path, monkeypatch)

@@ -17,8 +17,8 @@ from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, UnusableError
 from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.core import tokens
-from talos_stacks.simulator.fake_providers.openstack.balancer import OCTAVIA_PROVIDER
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
+from talos_stacks.simulator.fake_providers.openstack.network import OCTAVIA_PROVIDER
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.topology import load
 from tests.advice.reading import named_in, replaced_urns

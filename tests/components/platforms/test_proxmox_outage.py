@@ -14,7 +14,7 @@ import pytest
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.components import machines as program
 from talos_stacks.core.internal_variables import CHECK_DELETION, CONFIRMED_INPUTS, UNREACHABLE_VMS
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts
+from talos_stacks.simulator.fake_providers.proxmoxve import power
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import StateIndex
 from talos_stacks.state.host_outage import HostOutage, mark, marked_vms, unmark
@@ -54,7 +54,7 @@ def deployed(tmp_path_factory: pytest.TempPathFactory) -> Deployment:
 def stack(deployed: Deployment, tmp_path: Path) -> Deployment:
     """A stack whose worker is on a host that is down."""
     stack = deployed.copy(tmp_path)
-    asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve2"))
+    asyncio.run(power.take_down(Store(stack.site.path), stack.site.machines, "pve2"))
     return stack
 
 
@@ -68,7 +68,7 @@ def log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 def bring_back(stack: Deployment) -> None:
-    asyncio.run(hosts.bring_up(Store(stack.site.path), stack.site.machines, "pve2"))
+    asyncio.run(power.bring_up(Store(stack.site.path), stack.site.machines, "pve2"))
 
 
 def confirm(stack: Deployment, topology: Any, log: list[str]) -> HostOutage:
@@ -254,7 +254,7 @@ def test_old_vm_is_stopped_if_its_host_returns_during_the_rebuild(stack: Deploym
     store = Store(stack.site.path)
 
     async def host_returns() -> None:
-        await hosts.bring_up(store, stack.site.machines, "pve2")
+        await power.bring_up(store, stack.site.machines, "pve2")
         with store.transaction() as proxmox:
             proxmox["vms"]["121"]["has"]["onBoot"] = not is_fenced
 
@@ -300,7 +300,7 @@ def test_only_a_replacement_stops_if_the_hosts_cannot_be_listed(deployed: Deploy
 @pytest.mark.parametrize("returns", [False, True])
 def test_update_stops_if_a_host_fails_or_returns_after_its_preview(deployed, tmp_path, monkeypatch, returns) -> None:
     stack = deployed.copy(tmp_path)
-    events = [hosts.take_down, hosts.bring_up] if returns else [hosts.bring_up, hosts.take_down]
+    events = [power.take_down, power.bring_up] if returns else [power.bring_up, power.take_down]
     before, meanwhile = (partial(event, Store(stack.site.path), stack.site.machines, "pve2") for event in events)
     asyncio.run(before())
     request_report(tmp_path, monkeypatch)
@@ -405,6 +405,6 @@ def test_another_host_downloads_shared_images_while_the_default_host_is_down(tmp
 
     stack = Deployment(Site("proxmox", tmp_path))
     stack.up(shared(TALOS))
-    asyncio.run(hosts.take_down(Store(stack.site.path), stack.site.machines, "pve3"))
+    asyncio.run(power.take_down(Store(stack.site.path), stack.site.machines, "pve3"))
     assert stack.preview(shared(TALOS)) == []
     assert [step[:2] for step in stack.up(shared(NEXT_TALOS_PATCH))] == [("create", "File")]

@@ -13,7 +13,7 @@ from talos_stacks.components.relay.server import Relay
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import client_certificate, talosconfig
-from talos_stacks.simulator.fake_providers.talos.connect import call_in_any_mode
+from talos_stacks.simulator.fake_providers.talos.client import call_in_any_mode
 from tests.impostor import impostor_at
 from tests.simulator.machine.lab import until
 from tests.simulator.machine.support import start_machine

@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import contextmanager
 
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts, package
+from talos_stacks.simulator.fake_providers.proxmoxve import power, provider
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components import every_key
 from tests.components.platforms import sites
@@ -30,7 +30,7 @@ DIFFERENCES = {
     "Invoke getVm:getVm.[ct]*": "the program reads no CPU, CD-ROM or tags from it",
     "Invoke getVm:getVm.status": "Talos shut the VM down, which is not among the plugin's calls",
 }
-UNDECLARED = {schema.token for schema in (package.FILE_LEGACY, package.PCI, package.PCI_LEGACY)}
+UNDECLARED = {schema.token for schema in (provider.FILE_LEGACY, provider.PCI, provider.PCI_LEGACY)}
 UNRECORDED = ("file:File.uploadTimeout",)
 """The inputs that the next recording must add. The fake follows the provider's schema for them."""
 
@@ -65,7 +65,7 @@ def _delete_vm(site, _):
 
 
 def _take_host_down(site, _):
-    asyncio.run(hosts.take_down(Store(site.path), site.machines, "pve2"))
+    asyncio.run(power.take_down(Store(site.path), site.machines, "pve2"))
 
 
 BEFORE = {

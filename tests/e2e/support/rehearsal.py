@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import wrap_command
-from talos_stacks.simulator.rehearsal.promise import Promise, broken_promises
+from talos_stacks.simulator.rehearsal.update import Promise, broken_promises
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.checkout import ROOT

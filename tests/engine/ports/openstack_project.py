@@ -9,8 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import httpx
 
 from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.simulator.cloud.openstack.floating_ips import FloatingIps
-from talos_stacks.simulator.cloud.openstack.networking import handle_network
+from talos_stacks.simulator.cloud.openstack.networking import FloatingIps, handle_network
 from talos_stacks.simulator.machine.http import Request
 from talos_stacks.simulator.stackfile import StackFile
 from tests.e2e.support.small import small_cluster

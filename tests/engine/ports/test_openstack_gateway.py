@@ -17,7 +17,7 @@ from talos_stacks.engine.ports import port_access, port_forwards
 from talos_stacks.engine.ports.openstack_gateway import OpenStackGateway
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.simulator.cloud.openstack.security_groups import is_admitted
+from talos_stacks.simulator.cloud.openstack.networking import is_admitted
 from talos_stacks.topology import load
 from tests.engine.ports.keeper_thread import keep_ports_in_thread
 from tests.engine.ports.openstack_project import BOTH, FIRST, SECOND, Project, cluster

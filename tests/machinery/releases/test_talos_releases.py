@@ -22,7 +22,7 @@ from talos_stacks.machinery.releases.compatibility import (
 )
 from talos_stacks.machinery.releases.talos_features import Since
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, Version
-from talos_stacks.simulator.image_factory.registry import served_minor_version
+from talos_stacks.simulator.image_factory.images import served_minor_version
 
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "talos_stacks"
@@ -42,7 +42,7 @@ OWNERS = (
     "talos_stacks/machineconfig/version_changes/table.py",
     "talos_stacks/deprecated/retired.py",  # It keeps the values of constants that earlier releases had.
     "talos_stacks/simulator/machine/releases.py",
-    "talos_stacks/simulator/image_factory/registry.py",
+    "talos_stacks/simulator/image_factory/images.py",
     "talos_stacks/simulator/fake_providers/",  # They describe a provider plugin, and the library that it embeds.
     "talos_stacks/simulator/tools/",  # They pin the versions of other programs.
 )

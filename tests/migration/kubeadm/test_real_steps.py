@@ -17,7 +17,7 @@ from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.kubeadm.pki import import_pki
 from talos_stacks.migration.secrets_source import pki_files
-from talos_stacks.simulator.kubeadm import manifests
+from talos_stacks.simulator.kubeadm import control_plane
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.tools import ETCD
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
@@ -218,7 +218,7 @@ def test_etcd_under_systemd_becomes_a_static_pod_with_its_data(tmp_path: Path) -
     phase("etcd local", "/etc/kubernetes/ssl")
     phase("control-plane apiserver", "/etc/kubernetes/ssl")
 
-    pod = dict(manifests.read(tmp_path)["etcd"].arguments(tmp_path, "127.0.0.1")) | urls
+    pod = dict(control_plane.read(tmp_path)["etcd"].arguments(tmp_path, "127.0.0.1")) | urls
     del pod["listen-metrics-urls"]
     client = client_of(pki / "etcd/ca.crt", pki / "etcd/ca.key", port)
     with running(etcd_program(), pod, tmp_path / "etcd.log"), client:

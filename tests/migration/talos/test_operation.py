@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.schematic import installed_release, installed_sc
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, NEXT_TALOS
 from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.migration.talos import images_in
-from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
+from talos_stacks.simulator.image_factory.images import canonicalize, schematic_id
 from tests.documents import document
 from tests.migration.talos.clusters import (
     LINK,

@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in, import_cluster
-from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
+from talos_stacks.simulator.image_factory.images import canonicalize, schematic_id
 from talos_stacks.topology import Image
 from tests.documents import document
 from tests.machineconfig.stacks import write

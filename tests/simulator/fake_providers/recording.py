@@ -10,7 +10,7 @@ from typing import Any
 from google.protobuf.struct_pb2 import Struct, Value
 
 from talos_stacks.machinery import Bundle, GenerateArgs, generate_configuration, generate_secrets
-from talos_stacks.simulator.fake_providers.talos import bundle
+from talos_stacks.simulator.fake_providers.talos import client as bundle
 
 SIGNATURE, UNKNOWN = "4dabf18193072939515e22adb298388d", "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
 

@@ -8,11 +8,11 @@ import grpc
 import pytest
 from pulumi.runtime.proto import provider_pb2, status_pb2
 
-from talos_stacks.simulator.fake_providers.bridge import without_marks
-from talos_stacks.simulator.fake_providers.openstack import existing
+from talos_stacks.simulator.fake_providers.openstack import cloud
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.openstack.provider import Openstack
 from talos_stacks.simulator.fake_providers.store import Store
+from talos_stacks.simulator.fake_providers.terraform import without_marks
 from talos_stacks.simulator.fake_providers.values import decode
 from tests.simulator.fake_providers.plugin import Plugin, serve
 from tests.simulator.fake_providers.proxmox import SCHEMATIC, FakeMachines, error_of
@@ -33,7 +33,7 @@ VOLUME, ATTACH = "openstack:blockstorage/volume:Volume", "openstack:compute/volu
 @pytest.fixture
 async def openstack(tmp_path: Path, machines: FakeMachines) -> AsyncIterator[Plugin]:
     store = Store("openstack", ("things",), tmp_path / "openstack.json")
-    preexisting = existing.from_cluster(valid("openstack-every-key"))
+    preexisting = cloud.from_cluster(valid("openstack-every-key"))
     async with serve(Openstack(Cloud(machines, store, lambda: preexisting))) as plugin:
         await plugin.configure(**CONFIGURATION)
         yield plugin

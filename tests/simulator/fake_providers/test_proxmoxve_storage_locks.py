@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from talos_stacks.simulator.fake_providers.proxmoxve.storage_locks import StorageLocks
+from talos_stacks.simulator.fake_providers.proxmoxve.store import StorageLocks
 
 
 @pytest.mark.parametrize(

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.fake_providers.bridge import without_marks
 from talos_stacks.simulator.fake_providers.proxmoxve.provider import Proxmoxve
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.terraform import without_marks
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode
 from tests.simulator.fake_providers.plugin import Plugin, serve
 from tests.simulator.fake_providers.proxmox import (

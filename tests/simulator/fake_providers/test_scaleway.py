@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.cloud.scaleway.api import ScalewayLoadBalancer
-from talos_stacks.simulator.fake_providers.scaleway import existing
+from talos_stacks.simulator.cloud.scaleway import ScalewayLoadBalancer
+from talos_stacks.simulator.fake_providers.scaleway import cloud
 from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.scaleway.provider import Scaleway
 from talos_stacks.simulator.fake_providers.store import Store
@@ -35,7 +35,7 @@ async def scaleway(tmp_path: Path, machines: FakeMachines) -> AsyncIterator[Plug
     store = Store("scaleway", ("things",), tmp_path / "scaleway.json")
     preexisting = {
         IP: {"kind": "public address", "name": "203.0.113.10"},
-        **existing.from_cluster(valid("scaleway-every-key")),
+        **cloud.from_cluster(valid("scaleway-every-key")),
     }
     async with serve(Scaleway(Cloud(machines, store, lambda: preexisting, MemoryStorage()))) as plugin:
         await plugin.configure(**CONFIGURATION)

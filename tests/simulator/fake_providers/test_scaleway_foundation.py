@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.fake_providers.scaleway import existing
+from talos_stacks.simulator.fake_providers.scaleway import cloud
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 from talos_stacks.simulator.fake_providers.scaleway.provider import Scaleway
 from talos_stacks.simulator.fake_providers.store import Store
@@ -25,7 +25,7 @@ PASSWORD = "a-Password-of-2026"
 
 @pytest.fixture
 async def scaleway(tmp_path: Path, machines: FakeMachines) -> AsyncIterator[Plugin]:
-    preexisting = existing.from_foundation({"zone": "nl-ams-2", "network": {"id": ID, "subnet": "172.16.20.0/24"}})
+    preexisting = cloud.from_foundation({"zone": "nl-ams-2", "network": {"id": ID, "subnet": "172.16.20.0/24"}})
     store = Store("scaleway", ("things",), tmp_path / "scaleway.json")
     async with serve(Scaleway(Cloud(machines, store, lambda: preexisting, MemoryStorage()))) as plugin:
         await plugin.configure(**CONFIGURATION)

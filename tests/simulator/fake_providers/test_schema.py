@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
-from talos_stacks.simulator.fake_providers.openstack import package as openstack
+from talos_stacks.simulator.fake_providers.cloud import CloudResource
+from talos_stacks.simulator.fake_providers.openstack import resource as openstack
 from talos_stacks.simulator.fake_providers.openstack.provider import KINDS
-from talos_stacks.simulator.fake_providers.proxmoxve import package as proxmoxve
-from talos_stacks.simulator.fake_providers.scaleway import package as scaleway
+from talos_stacks.simulator.fake_providers.proxmoxve import provider as proxmoxve
+from talos_stacks.simulator.fake_providers.scaleway import resource as scaleway
 from talos_stacks.simulator.fake_providers.scaleway.provider import KINDS as SCALEWAY
 from talos_stacks.simulator.fake_providers.schema import (
     Failure,
@@ -23,7 +23,7 @@ from talos_stacks.simulator.fake_providers.schema import (
     check_properties,
     mark_secrets,
 )
-from talos_stacks.simulator.fake_providers.talos import package as talos
+from talos_stacks.simulator.fake_providers.talos import client as talos
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Secret
 from tests.shared import shared
 

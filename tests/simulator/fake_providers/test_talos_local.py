@@ -11,7 +11,7 @@ from pulumi.runtime.proto import provider_pb2 as proto
 
 from talos_stacks.machinery import Bundle, KeyPair, client_certificate, generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import to_properties
-from talos_stacks.simulator.fake_providers.talos import bundle
+from talos_stacks.simulator.fake_providers.talos import client
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
 from tests.simulator.fake_providers.plugin import Plugin, serve
 
@@ -31,7 +31,7 @@ def secrets() -> Bundle:
 
 def secrets_yaml(secrets: Bundle, encryption: str = "secretboxencryptionsecret") -> str:
     def pair(pair: KeyPair) -> dict[str, str]:
-        return {"crt": bundle.encode_pem(pair.crt), "key": bundle.encode_pem(pair.key)}
+        return {"crt": client.encode_pem(pair.crt), "key": client.encode_pem(pair.key)}
 
     return yaml.safe_dump(
         {
@@ -42,7 +42,7 @@ def secrets_yaml(secrets: Bundle, encryption: str = "secretboxencryptionsecret")
                 "etcd": pair(secrets.etcd),
                 "k8s": pair(secrets.k8s),
                 "k8saggregator": pair(secrets.k8s_aggregator),
-                "k8sserviceaccount": {"key": bundle.encode_pem(secrets.k8s_service_account.key)},
+                "k8sserviceaccount": {"key": client.encode_pem(secrets.k8s_service_account.key)},
                 "os": pair(secrets.os),
             },
         }
@@ -62,7 +62,7 @@ async def test_secrets_file_imports_with_fixed_id_and_version(plugin: Plugin, se
     older = await plugin.read(SECRETS, str(file), {})
     assert older.properties.fields["talosVersion"].string_value == "v1.2"
     assert read_secrets_yaml(secrets_yaml(secrets)) == secrets
-    assert bundle.from_properties(to_properties(secrets)) == secrets
+    assert client.from_properties(to_properties(secrets)) == secrets
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ async def test_refresh_and_update_keep_the_secrets(plugin: Plugin, secrets: Bund
     state = {
         "talosVersion": "v1.12",
         "machineSecrets": to_properties(secrets),
-        "clientConfiguration": bundle.client_configuration(secrets),
+        "clientConfiguration": client.client_configuration(secrets),
     }
     assert (await plugin.read(SECRETS, "machine_secrets", state)).id == "machine_secrets"
     changed = await plugin.update(SECRETS, "machine_secrets", state, {"talosVersion": "v1.13"})
@@ -97,9 +97,9 @@ async def test_refresh_and_update_keep_the_secrets(plugin: Plugin, secrets: Bund
 
 async def test_a_client_certificate_is_renewed_in_its_last_month(plugin: Plugin, secrets: Bundle) -> None:
     expiring = client_certificate(secrets.os, lifetime=timedelta(days=20), now=datetime.now(UTC))
-    credentials = bundle.client_configuration(secrets) | {
-        "clientCertificate": bundle.encode_pem(expiring.crt),
-        "clientKey": bundle.encode_pem(expiring.key),
+    credentials = client.client_configuration(secrets) | {
+        "clientCertificate": client.encode_pem(expiring.crt),
+        "clientKey": client.encode_pem(expiring.key),
     }
     state = {
         "talosVersion": "v1.13",

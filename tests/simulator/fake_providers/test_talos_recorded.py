@@ -8,7 +8,7 @@ import pytest
 from pulumi.runtime.proto import provider_pb2 as proto
 
 from talos_stacks.machinery import kubeconfig
-from talos_stacks.simulator.fake_providers.talos import connect
+from talos_stacks.simulator.fake_providers.talos import client
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
 from talos_stacks.simulator.fake_providers.values import encode
 from tests.simulator.fake_providers.plugin import Plugin, serve, urn
@@ -59,10 +59,8 @@ class Machine:
 
 @pytest.fixture
 async def plugin(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Plugin]:
-    monkeypatch.setattr(connect, "Client", Machine)
-    monkeypatch.setattr(
-        "talos_stacks.simulator.fake_providers.talos.machine_secrets.generate_secrets", lambda _: secrets()
-    )
+    monkeypatch.setattr(client, "Client", Machine)
+    monkeypatch.setattr("talos_stacks.simulator.fake_providers.talos.provider.generate_secrets", lambda _: secrets())
 
     async def bootstrap(_: Any, **__: Any) -> None:
         return None
@@ -70,8 +68,8 @@ async def plugin(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Plugin]:
     async def fetch(_: Any) -> str:
         return kubeconfig("demo", "https://192.168.1.120:6443", secrets())
 
-    monkeypatch.setattr("talos_stacks.simulator.fake_providers.talos.bootstrap.Client.bootstrap", bootstrap)
-    monkeypatch.setattr("talos_stacks.simulator.fake_providers.talos.kubeconfig.Client.kubeconfig", fetch)
+    monkeypatch.setattr("talos_stacks.simulator.fake_providers.talos.nodes.Client.bootstrap", bootstrap)
+    monkeypatch.setattr("talos_stacks.simulator.fake_providers.talos.nodes.Client.kubeconfig", fetch)
     async with serve(Talos()) as plugin:
         yield plugin
 

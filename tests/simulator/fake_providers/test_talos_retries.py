@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.errors import Code
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.fake_providers.talos import connect
+from talos_stacks.simulator.fake_providers.talos import client
 
 
 @pytest.mark.parametrize("hangs", [True, False])
@@ -18,6 +18,6 @@ async def test_resource_timeout_ends_the_retries(hangs: bool) -> None:
         raise TalosError("cp-1", Code.UNKNOWN, "no space left on device")
 
     reason = "no answer" if hangs else "cp-1: no space left on device"
-    seconds = connect.timeout_of({"timeouts": {"update": "300ms"}}, "update")
+    seconds = client.timeout_of({"timeouts": {"update": "300ms"}}, "update")
     with pytest.raises(ProviderError, match=rf"Error: {reason}.*\(gave up after 0.3 s\)"):
-        await connect.retry(call, seconds, "Error")
+        await client.retry(call, seconds, "Error")

@@ -12,7 +12,7 @@ from grpclib.exceptions import GRPCError
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
-from talos_stacks.simulator.fake_providers.talos import bundle, connect
+from talos_stacks.simulator.fake_providers.talos import client
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode
 from tests.simulator.fake_providers.machine import Machine, Mode, running
@@ -26,8 +26,8 @@ KUBECONFIG = "talos:cluster/kubeconfig:Kubeconfig"
 
 @pytest.fixture
 async def plugin(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Plugin]:
-    monkeypatch.setattr(connect, "_SHORTEST_WAIT", 0.01)
-    monkeypatch.setattr(connect, "_LONGEST_WAIT", 0.02)
+    monkeypatch.setattr(client, "_SHORTEST_WAIT", 0.01)
+    monkeypatch.setattr(client, "_LONGEST_WAIT", 0.02)
     async with serve(Talos()) as plugin:
         yield plugin
 
@@ -230,6 +230,6 @@ async def test_invalid_credentials_are_reported_but_not_shown(
 
 
 def test_credentials_are_decoded_from_base64() -> None:
-    credentials = bundle.credentials(Machine().inputs())
+    credentials = client.credentials(Machine().inputs())
     assert isinstance(credentials, Credentials)
     assert credentials.key.startswith(b"-----BEGIN ED25519 PRIVATE KEY")

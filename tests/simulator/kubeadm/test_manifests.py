@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from talos_stacks.simulator.kubeadm.manifests import read
+from talos_stacks.simulator.kubeadm.control_plane import read
 
 API_SERVER = """\
 apiVersion: v1

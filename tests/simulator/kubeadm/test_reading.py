@@ -8,8 +8,12 @@ from typing import Any
 import pytest
 
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.description import ClusterSpec
-from talos_stacks.simulator.kubeadm.reading import lacks_encryption_keys, read_cluster_configuration, read_cluster_spec
+from talos_stacks.simulator.kubeadm.description import (
+    ClusterSpec,
+    lacks_encryption_keys,
+    read_cluster_configuration,
+    read_cluster_spec,
+)
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD
 

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, RebootRequest, ResetPartitionSpec, ResetRequest
-from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
+from talos_stacks.simulator.image_factory.images import canonicalize, schematic_id
 from tests.documents import document
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import installed, wait_for_version

@@ -11,8 +11,7 @@ from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest, ListRequest
 from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest, SequenceEvent, UpgradeRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import MACHINE_STAGE_RUNNING, MachineStatusSpec
-from talos_stacks.simulator.image_factory.registry import Registry
-from talos_stacks.simulator.image_factory.schematic import canonicalize
+from talos_stacks.simulator.image_factory.images import Registry, canonicalize
 from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.releases import can_upgrade
 from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schematic, image_version

@@ -14,7 +14,7 @@ from talos_stacks.cli.output.progress.engine_output import EngineOutput, Event
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import Entry
 from talos_stacks.simulator.rehearsal import html_summary
-from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
+from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.checkout import ROOT

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.bare_metal import hardware_for_node
-from talos_stacks.simulator.lab.hardware import read_hardware
+from talos_stacks.simulator.lab.server import read_hardware
 from talos_stacks.simulator.machine.hardware import INSTALL_DISK, Hardware
+from talos_stacks.simulator.stackfile import hardware_for_node
 
 NODE = {"name": "w-1", "role": "worker", "address": "10.1.0.21"}
 SATA = "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"

@@ -10,7 +10,7 @@ import pytest_asyncio
 from grpclib.exceptions import StreamTerminatedError
 
 from talos_stacks.simulator import control
-from talos_stacks.simulator.fake_providers.call import Call
+from talos_stacks.simulator.fake_providers.servicer import Call
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.lab import defects
 from talos_stacks.simulator.lab.server import respond

@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.simulator.image_factory.factory import Factory, serve
-from talos_stacks.simulator.image_factory.images import FORMATS
-from talos_stacks.simulator.image_factory.schematic import SchematicError, canonicalize, schematic_id
+from talos_stacks.simulator.image_factory.images import FORMATS, SchematicError, canonicalize, schematic_id
 from talos_stacks.simulator.lab.certificates import issue_server_certificate
 
 pytestmark = pytest.mark.slow

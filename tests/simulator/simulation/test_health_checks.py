@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.lab.health_checks import describe_unsimulated, fit_checks
+from talos_stacks.simulator.lab.overrides import describe_unsimulated, fit_checks
 
 CHECKS = [
     "rook-ceph",

@@ -13,7 +13,7 @@ import pytest_asyncio
 from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer, start_load_balancer
-from talos_stacks.simulator.networking.loopback import can_listen
+from talos_stacks.simulator.networking.namespace import can_listen
 from talos_stacks.simulator.stackfile import StackFile
 
 NETWORK = f"127.90.{os.getpid() % 250}"

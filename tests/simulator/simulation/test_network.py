@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.networking.network import should_isolate
+from talos_stacks.simulator.lab.lifecycle import should_isolate
 from talos_stacks.simulator.stackfile import StackFile
 
 

@@ -12,7 +12,8 @@ from ruamel.yaml import YAML
 
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 from talos_stacks.simulator import commands
-from talos_stacks.simulator.lab import lifecycle, plugins, project
+from talos_stacks.simulator.lab import exec as plugins
+from talos_stacks.simulator.lab import lifecycle, project
 from talos_stacks.simulator.lab.server import Simulator
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, StackError, read

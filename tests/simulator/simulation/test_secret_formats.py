@@ -8,7 +8,7 @@ from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.machineconfig.checks import check_secret_values
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.plan import make_plan
-from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.simulator.lab.overrides import Passphrase
 from talos_stacks.simulator.lab.project import LabSecrets, required_secrets
 from talos_stacks.simulator.stackfile import read
 from tests.simulator.simulation.support import STACK

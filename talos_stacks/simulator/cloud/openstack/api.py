@@ -1,4 +1,4 @@
-"""The identity service (Keystone), which also routes requests to the other services."""
+"""The identity service (Keystone), which also routes requests to the other services, and the image service (Glance)."""
 
 import asyncio
 import json
@@ -11,17 +11,21 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator import control
-from talos_stacks.simulator.cloud.openstack.boot_volumes import BootVolumes, Resized
-from talos_stacks.simulator.cloud.openstack.compute import Compute, ServerMachine
-from talos_stacks.simulator.cloud.openstack.floating_ips import PATH as FLOATING_IPS_PATH
-from talos_stacks.simulator.cloud.openstack.floating_ips import FloatingIps
-from talos_stacks.simulator.cloud.openstack.images import handle_image
-from talos_stacks.simulator.cloud.openstack.networking import Service, Transaction, handle_load_balancer, handle_network
+from talos_stacks.simulator.cloud.openstack.compute import BootVolumes, Compute, Resized, ServerMachine
+from talos_stacks.simulator.cloud.openstack.networking import PATH as FLOATING_IPS_PATH
+from talos_stacks.simulator.cloud.openstack.networking import (
+    FloatingIps,
+    Service,
+    Transaction,
+    handle_load_balancer,
+    handle_network,
+)
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.openstack import existing
+from talos_stacks.simulator.fake_providers.openstack import cloud
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT
 from talos_stacks.simulator.fake_providers.openstack.server import describe_disks
+from talos_stacks.simulator.fake_providers.resource import get
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
@@ -31,6 +35,16 @@ from talos_stacks.simulator.stackfile import StackFile, read
 
 if TYPE_CHECKING:
     from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
+
+
+def handle_image(change: Transaction, method: str, path: str, _: Any) -> Response:
+    """Show an image."""
+    image = path.removeprefix("v2/images/")
+    with change() as inventory:
+        if method != "GET" or get(inventory, image, "kind") != "image":
+            return Response(HTTPStatus.NOT_FOUND)
+        return Response.of({"id": image, **(get(inventory, image, "state", "properties") or {})})
+
 
 _VERSIONS = {"compute": "/v2.1"}
 """The version suffix of a service's URL in the catalog."""
@@ -121,7 +135,7 @@ async def serve(
     ids = {str(node["server"]): f"kubeadm-{node['name']}" for node in stack.kubeadm if node.get("server")}
     servers = {server: machine for server, uuid in ids.items() if cluster and (machine := cluster.find(uuid))}
     store = Store("openstack", ("things",), run.folder / "openstack.json")
-    change = Cloud(SimulatorClient(), store, lambda: existing.from_cluster(stack.cluster)).transaction
+    change = Cloud(SimulatorClient(), store, lambda: cloud.from_cluster(stack.cluster)).transaction
 
     async def resized(server_id: str) -> None:
         with change() as inventory:

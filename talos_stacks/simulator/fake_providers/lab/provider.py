@@ -7,7 +7,7 @@ from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
-from talos_stacks.simulator.fake_providers import images
+from talos_stacks.simulator.fake_providers import machines
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError, Resource, by_token
 from talos_stacks.simulator.fake_providers.schema import MapOf, Property, ResourceSchema, Scalar
@@ -106,7 +106,7 @@ def _new_address(network: str, used: set[str]) -> str:
 
 def _booted_talos(image: str) -> dict[str, Any]:
     """Return what an Image Factory URL boots. Any other text stands for the ISO of the default Talos version."""
-    facts = images.read_metadata(image)
+    facts = machines.read_metadata(image)
     if "version" not in facts:
         return {"platform": "metal", "talos_version": str(DEFAULT_TALOS)}
     return {"platform": facts["platform"], "talos_version": facts["version"], "schematic": facts["schematic"]}

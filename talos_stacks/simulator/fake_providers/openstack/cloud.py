@@ -1,15 +1,107 @@
-"""The fake OpenStack cloud: its credentials and region."""
+"""The fake OpenStack cloud: its credentials, its region and the resources that exist before any update.
 
+They are the networks, ports, groups and zones that the stack file refers to, and the servers of a kubeadm cluster with
+their ports and pool memberships.
+"""
+
+import uuid
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.core.trees import values_under
 from talos_stacks.simulator.fake_providers import cloud
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import Properties
+
+
+def preexisting() -> cloud.Inventory:
+    """Return the preexisting resources of the current lab, by id."""
+    return cloud.preexisting(lambda stack: from_cluster(stack.cluster))
+
+
+def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the resources that a cluster topology refers to, by id."""
+    platform, addressing = cluster.get("platform") or {}, cluster.get("network") or {}
+    network, nodes = platform.get("network") or {}, _as_list(addressing.get("nodes"))
+    subnet, pool = network.get("subnet"), platform.get("loadBalancerPool")
+    subnets = {
+        resource_id: next((cidr for cidr in nodes if (":" in str(cidr)) is is_ipv6), None)
+        for resource_id, is_ipv6 in ((subnet, False), (network.get("ipv6Subnet"), True))
+        if resource_id
+    }
+    resources: dict[Any, dict[str, Any]] = {
+        network.get("id"): {"kind": "network", "name": "network", "port_security": network.get("portSecurity", True)},
+        **{
+            resource_id: {"kind": "subnet", "name": "subnet", "cidr": cidr, "routed": True, "uses": [network.get("id")]}
+            for resource_id, cidr in subnets.items()
+        },
+        platform.get("externalNetwork"): {"kind": "network", "name": "external"},
+        platform.get("floatingAddress"): {"kind": "floating address", "name": platform.get("floatingAddress")},
+        pool: {"kind": "pool", "name": "pool"},
+        platform.get("vipPort"): {
+            "kind": "port",
+            "name": "vip",
+            **_address_attributes(addressing.get("vip")),
+            "uses": [*subnets],
+        },
+        **{group: {"kind": "security group", "name": group} for group in platform.get("securityGroups") or ()},
+    }
+    zones = filter(None, values_under("availabilityZone", cluster))
+    resources |= {f"zone {zone}": {"kind": "zone", "name": zone} for zone in zones}
+    for node in cluster.get("nodes") or ():
+        port = {"kind": "port", "name": node.get("name"), **_address_attributes(node.get("address"))}
+        resources[node.get("port")] = {**port, "uses": [*subnets]}
+    for node in (cluster.get("kubeadm") or {}).get("nodes") or ():
+        if node.get("server"):
+            reused_port = (
+                port for port, entry in resources.items() if port and entry.get("address") == node["address"]
+            )
+            resources |= _server(node, next(reused_port, None), subnet, pool)
+    return {str(resource_id): entry for resource_id, entry in resources.items() if resource_id}
+
+
+def _server(node: Mapping[str, Any], reused_port: str | None, subnet: str | None, pool: str | None) -> cloud.Inventory:
+    """Return a kubeadm server with its port and pool membership. A Talos node takes over ``reused_port``."""
+    server, name, address = node["server"], node["name"], node["address"]
+    port = reused_port or _derived_id(server, "port")
+    resources: cloud.Inventory = {
+        server: {"kind": "server", "name": name, "uses": [port]},
+        port: {
+            "kind": "port",
+            "name": name,
+            "address": address,
+            "uses": [subnet],
+            "made_with": None if reused_port else server,
+        },
+    }
+    if pool and node["role"] == "controlplane":
+        member = {
+            "kind": "member",
+            "name": name,
+            "uses": [pool, subnet],
+            "member": [pool, address, KUBERNETES_API_PORT],
+        }
+        resources[_derived_id(server, "member")] = member
+    return resources
+
+
+def _address_attributes(addresses: Any) -> dict[str, Any]:
+    """Return the inventory attributes for one address, or for a dual-stack pair."""
+    return dict(zip(("address", "second"), _as_list(addresses), strict=False))
+
+
+def _as_list(value: Any) -> list[Any]:
+    return value if isinstance(value, list) else [value]
+
+
+def _derived_id(server: str, kind: str) -> str:
+    """Return a stable id for a resource that was created with a server."""
+    return str(uuid.uuid5(uuid.NAMESPACE_URL, f"{server}/{kind}"))
+
 
 LIMITS = "LAB_OPENSTACK_LIMITS"
 _USER = ("userName", "password", "tenantName")
@@ -26,7 +118,7 @@ class Cloud(cloud.Cloud):
         self,
         machines: SimulatorClient,
         store: Store | None = None,
-        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.preexisting,
+        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = preexisting,
     ) -> None:
         super().__init__(machines, store, preexisting)
         self.region = ""

@@ -5,7 +5,7 @@ from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.openstack import package
+from talos_stacks.simulator.fake_providers.openstack import resource
 from talos_stacks.simulator.fake_providers.openstack.network import allocate_address
 from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT, OpenStackResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
@@ -16,7 +16,7 @@ from talos_stacks.simulator.fake_providers.values import Properties
 class SecGroup(OpenStackResource):
     """A security group. Its rules do not block its deletion."""
 
-    schema, kind = package.SECURITY_GROUP, "security group"
+    schema, kind = resource.SECURITY_GROUP, "security group"
     replaced_by = frozenset({"deleteDefaultRules", "region", "tenantId"})
     cloud_defaults = MappingProxyType({"stateful": True, "tenantId": PROJECT})
 
@@ -24,13 +24,13 @@ class SecGroup(OpenStackResource):
 class SecGroupRule(OpenStackResource):
     """A rule of a security group."""
 
-    schema, kind = package.SECURITY_GROUP_RULE, "security group rule"
+    schema, kind = resource.SECURITY_GROUP_RULE, "security group rule"
     references = (
         ("securityGroupId", "security group"),
         ("remoteGroupId", "security group"),
     )
     weak_references = frozenset({"securityGroupId"})
-    replaced_by = frozenset(package.SECURITY_GROUP_RULE.inputs)
+    replaced_by = frozenset(resource.SECURITY_GROUP_RULE.inputs)
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a port range without TCP or UDP, a prefix of the wrong IP family, and a duplicate rule."""
@@ -48,7 +48,7 @@ class SecGroupRule(OpenStackResource):
 class Port(OpenStackResource):
     """A port with at most one explicit address per IP family. The lab does not assign addresses."""
 
-    schema, kind = package.PORT, "port"
+    schema, kind = resource.PORT, "port"
     references = (
         ("networkId", "network"),
         ("fixedIps.*.subnetId", "subnet"),
@@ -93,7 +93,7 @@ class Port(OpenStackResource):
 class PortSecGroupAssociate(OpenStackResource):
     """Additional security groups for a preexisting port."""
 
-    schema, kind = package.PORT_GROUPS, "groups of a port"
+    schema, kind = resource.PORT_GROUPS, "groups of a port"
     references = (
         ("portId", "port"),
         ("securityGroupIds.*", "security group"),

@@ -1,21 +1,72 @@
-"""Nova servers and server groups. A server that boots a Talos image becomes a simulated machine.
+"""Nova servers and server groups, and the provider's functions that look up what a server uses.
 
 The provider's behavior follows terraform-provider-openstack v3.4.0, resource_openstack_compute_instance_v2.go.
 """
 
 import base64
 import hashlib
+from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.openstack import package
-from talos_stacks.simulator.fake_providers.openstack.functions import MISSING, find_flavor
-from talos_stacks.simulator.fake_providers.openstack.port import groups_of, mac, network_of
-from talos_stacks.simulator.fake_providers.openstack.resource import OpenStackResource
+from talos_stacks.simulator.fake_providers.cloud import Cloud, Inventory, dependents
+from talos_stacks.simulator.fake_providers.openstack import resource
+from talos_stacks.simulator.fake_providers.openstack.port import describe_port, groups_of, mac, network_of
+from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT, OpenStackResource
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
+
+MISSING = "unknown"
+"""The prefix of the flavors and zones that do not exist. The lab cannot know which ones the real cloud has."""
+
+
+def find_flavor(name: str) -> Properties:
+    """Return a flavor. Its root disk has 64 GiB, unless its name ends like ``diskless`` or ``disk80``."""
+    if name.startswith(MISSING):
+        raise ProviderError(f"Unable to find flavor with name {name}")
+    disk = name.rpartition("disk")[2]
+    if "disk" in name and disk.isdigit():
+        return {"name": name, "disk": int(disk)}
+    return {"name": name, "disk": 0 if name.endswith("diskless") else 64}
+
+
+def functions(cloud: Cloud) -> Mapping[str, Callable[[Properties], Properties]]:
+    """Return the functions by token. Their errors are those of the provider's data sources."""
+
+    def get_flavor(arguments: Properties) -> Properties:
+        try:
+            return arguments | find_flavor(arguments["name"])
+        except ProviderError:
+            raise ProviderError("Your query returned no results. Please change your search criteria") from None
+
+    def get_zones(arguments: Properties) -> Properties:
+        with cloud.transaction() as inventory:
+            named = [entry["name"] for entry in inventory.values() if entry["kind"] == "zone"]
+        names = sorted({"nova", *(name for name in named if not name.startswith(MISSING))})
+        return {**arguments, "names": names, "state": "available"}
+
+    def get_port(arguments: Properties) -> Properties:
+        with cloud.transaction() as inventory:
+            if get(inventory, arguments["portId"], "kind") != "port":
+                raise ProviderError("No openstack_networking_port_v2 found")
+            port = describe_port(arguments["portId"], inventory)
+        fixed = {"adminStateUp": True, "bindings": [{"vnicType": "normal"}], "projectId": PROJECT, "tenantId": PROJECT}
+        return {**arguments, **fixed, **port, "id": arguments["portId"]}
+
+    def get_image_ids(arguments: Properties) -> Properties:
+        with cloud.transaction() as inventory:
+            images = {key: entry["name"] for key, entry in inventory.items() if entry["kind"] == "image"}
+        ids = [key for key, name in images.items() if name == arguments["name"]]
+        return {**arguments, "ids": ids, "sort": "name:asc"}
+
+    return {
+        "openstack:compute/getFlavor:getFlavor": get_flavor,
+        "openstack:compute/getAvailabilityZones:getAvailabilityZones": get_zones,
+        "openstack:images/getImageIds:getImageIds": get_image_ids,
+        "openstack:networking/getPort:getPort": get_port,
+    }
+
 
 _GIB = 1024**3
 _MAX_USER_DATA = 65535
@@ -28,8 +79,8 @@ _POLICIES = ("anti-affinity", "soft-anti-affinity", "affinity", "soft-affinity")
 class ServerGroup(OpenStackResource):
     """A server group."""
 
-    schema, kind = package.SERVER_GROUP, "server group"
-    replaced_by = frozenset(package.SERVER_GROUP.inputs)
+    schema, kind = resource.SERVER_GROUP, "server group"
+    replaced_by = frozenset(resource.SERVER_GROUP.inputs)
     cloud_defaults = MappingProxyType({"rules": {"maxServerPerHost": 0}})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
@@ -49,7 +100,7 @@ class ServerGroup(OpenStackResource):
 class NovaServer(OpenStackResource):
     """A server on one port."""
 
-    schema, kind = package.SERVER, "server"
+    schema, kind = resource.SERVER, "server"
     replaced_by = frozenset(
         {"availabilityZone", "availabilityZoneHints", "blockDevices", "configDrive", "hypervisorHostname", "keyPair"}
         | {"networkMode", "networks", "region", "schedulerHints", "userData"}

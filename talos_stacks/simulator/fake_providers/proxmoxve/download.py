@@ -8,8 +8,8 @@ import asyncio
 import re
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.fake_providers import images
-from talos_stacks.simulator.fake_providers.proxmoxve import hosts, site
+from talos_stacks.simulator.fake_providers import machines
+from talos_stacks.simulator.fake_providers.proxmoxve import power, site
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
@@ -59,10 +59,10 @@ class File(Resource):
         site.check_datastore(planned["nodeName"], planned["datastoreId"], planned["contentType"], "the file")
         await self._query_metadata(planned)
         head, size = await asyncio.to_thread(
-            images.fetch, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
+            machines.fetch, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
         )
         _check_content(planned, head)
-        metadata = await asyncio.to_thread(images.read_metadata, planned["url"])
+        metadata = await asyncio.to_thread(machines.read_metadata, planned["url"])
         resource_id = f"{planned['datastoreId']}:{planned['contentType']}/{planned['fileName']}"
         key = _key(resource_id, planned)
         with self._session.store.transaction() as state:
@@ -77,9 +77,9 @@ class File(Resource):
     async def _query_metadata(self, planned: Properties) -> None:
         """Have the host send HEAD, as the provider does before each download. It does not repeat that call."""
         waited = await asyncio.to_thread(
-            images.time_head_request, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
+            machines.time_head_request, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
         )
-        is_forwarded = not hosts.has_endpoint(self._session.store.read(), planned["nodeName"])
+        is_forwarded = not power.has_endpoint(self._session.store.read(), planned["nodeName"])
         if is_forwarded and waited > _FORWARDING_SECONDS:
             answer = "HTTP 596 response - Reason: Connection timed out"
         elif waited > _METADATA_SECONDS:
@@ -91,8 +91,8 @@ class File(Resource):
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Return the state if the file still exists. The provider takes a host that is down for a missing file."""
         self._session.authorize()
-        if not hosts.is_online(self._session.store.read(), state["nodeName"]):
-            await warn(f"{resource_id} counts as deleted, because listing its datastore failed: {hosts.NO_ROUTE}")
+        if not power.is_online(self._session.store.read(), state["nodeName"]):
+            await warn(f"{resource_id} counts as deleted, because listing its datastore failed: {power.NO_ROUTE}")
             return None
         file = self._session.store.read()["files"].get(_key(resource_id, state))
         return {**state, "size": file["size"]} if file else None
@@ -147,7 +147,7 @@ def _input_errors(inputs: Properties) -> dict[str, str]:
 
 
 def _check_content(planned: Properties, head: bytes) -> None:
-    compression = images.detect_compression(head)
+    compression = machines.detect_compression(head)
     algorithm = planned.get("decompressionAlgorithm")
     name = str(planned["fileName"])
     if compression != algorithm:
@@ -156,5 +156,5 @@ def _check_content(planned: Properties, head: bytes) -> None:
     if compression:
         return
     extension = name.rpartition(".")[2]
-    if not images.has_signature(extension, head):
+    if not machines.has_signature(extension, head):
         raise ProviderError(f"{name}: the file does not begin like a .{extension} file")

@@ -1,16 +1,20 @@
-"""The provider's endpoint and credentials, validated as the real provider does."""
+"""The provider's endpoint and credentials, and what its token may do."""
 
 import hmac
 import os
 import re
 import uuid
+from collections.abc import Collection
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.fake_providers.proxmoxve.hosts import check_online
+from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.fake_providers.proxmoxve.power import check_online
+from talos_stacks.simulator.fake_providers.proxmoxve.site import missing_permission
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.store import State
 from talos_stacks.simulator.fake_providers.values import Properties, Value
 
 _TOKEN = re.compile(r"(?P<user>\S+@\S+)!(?P<name>\S+)=(?P<secret>[a-zA-Z0-9-]+)")
@@ -119,3 +123,30 @@ def _is_uuid(text: str) -> bool:
     except ValueError:
         return False
     return True
+
+
+def allowed(state: State) -> list[str]:
+    """Return what ``get_allowed_tags`` does. With ``user-allow=free``, the token may also set others."""
+    options, is_privileged = site.datacenter_options(), not site.lacks_privilege("Sys.Modify")
+    tags = set()
+    if _policy() != "none" or is_privileged:
+        tags.update(options.get("user-tag-access", {}).get("user-allow-list", ()))
+    if _policy() in ("free", "existing") or is_privileged:
+        for vm in state["vms"].values():
+            tags.update(vm.get("has", {}).get("tags") or ())
+    registered = set(options.get("registered-tags", ()))
+    return sorted(tags | registered if is_privileged else tags - registered)
+
+
+def check(state: State, old: Collection[str], new: Collection[str]) -> None:
+    """Raise ApiError if the token may not add or remove one of the tags (``assert_tag_permissions``)."""
+    if not site.lacks_privilege("Sys.Modify"):
+        return
+    registered = site.datacenter_options().get("registered-tags", ())
+    for tag in sorted(set(new) - set(old)) + sorted(set(old) - set(new)):
+        if tag in registered or (_policy() != "free" and tag not in allowed(state)):
+            raise missing_permission(f"/, Sys.Modify for modifying tag '{tag}'")
+
+
+def _policy() -> str:
+    return str(site.datacenter_options().get("user-tag-access", {}).get("user-allow", "free"))

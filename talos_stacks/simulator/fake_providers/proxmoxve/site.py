@@ -1,4 +1,4 @@
-"""The hosts, datastores, containers and PCI devices that exist in the fake Proxmox VE before any update.
+"""The hosts, datastores, containers and PCI devices that the fake Proxmox VE starts with, and its errors.
 
 By default, everything that the stack file names exists, and a datastore's name implies its type and content types. A
 site description, in the file that LAB_PROXMOX_SITE names, lists them explicitly instead.
@@ -8,6 +8,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,29 @@ import yaml
 from talos_stacks.core.trees import values_under
 from talos_stacks.simulator.fake_providers.cloud import lab_stack
 from talos_stacks.simulator.fake_providers.resource import ProviderError
+
+
+class ApiError(ProviderError):
+    """A rejected request, with the provider's message for it. A task that fails has ``reason`` as its exit status."""
+
+    def __init__(
+        self, reason: str, status: int = HTTPStatus.INTERNAL_SERVER_ERROR, errors: Mapping[str, str] | None = None
+    ) -> None:
+        """``errors`` has the problem of each invalid parameter."""
+        self.reason, self.status, self.errors = reason, status, dict(errors or {})
+        details = "".join(f" ({name}: {problem})" for name, problem in self.errors.items())
+        super().__init__(f"received an HTTP {status:d} response - Reason: {reason}{details}")
+
+
+def invalid_parameter(name: str, problem: str) -> ApiError:
+    """Return the error of ``raise_param_exc``."""
+    return ApiError("Parameter verification failed.", HTTPStatus.BAD_REQUEST, {name: problem})
+
+
+def missing_permission(needed: str) -> ApiError:
+    """Return the error of ``raise_perm_exc``."""
+    return ApiError(f"Permission check failed ({needed})", HTTPStatus.FORBIDDEN)
+
 
 DESCRIPTION = "LAB_PROXMOX_SITE"
 """The environment variable with the path of the site description."""

@@ -6,26 +6,24 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import (
     power,
+    session,
     site,
-    tags,
-    tasks,
-    vm_changes,
-    vm_defaults,
-    vm_disks,
     vm_migration,
     vm_rules,
     vm_state,
+    vm_update,
     volumes,
 )
-from talos_stacks.simulator.fake_providers.proxmoxve.hosts import drop_predecessors
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import (
+from talos_stacks.simulator.fake_providers.proxmoxve import store as tasks
+from talos_stacks.simulator.fake_providers.proxmoxve.power import (
     describe_disks,
+    drop_predecessors,
     hardware,
     is_running,
     static_address,
 )
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
-from talos_stacks.simulator.fake_providers.proxmoxve.storage_locks import StorageLocks
+from talos_stacks.simulator.fake_providers.proxmoxve.store import StorageLocks
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import VmUpdate
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
@@ -45,8 +43,8 @@ class Vm(Resource):
     """A VM. Its id is its VMID. The source is proxmoxtf/resource/vm/vm.go in bpg/terraform-provider-proxmox."""
 
     uses_plugin_sdk = is_autonamed = True
-    defaults, plan_defaults = vm_defaults.DEFAULTS, vm_defaults.DEPRECATED_DEFAULTS
-    optional_computed = vm_defaults.COMPUTED
+    defaults, plan_defaults = vm_rules.DEFAULTS, vm_rules.DEPRECATED_DEFAULTS
+    optional_computed = vm_rules.COMPUTED
 
     def __init__(self, schema: ResourceSchema, session: Session, machines: SimulatorClient) -> None:
         self.schema = schema
@@ -62,7 +60,7 @@ class Vm(Resource):
         """The VMID, MAC addresses and guest agent data are computed."""
         planned = {**({} if state else dict.fromkeys(_COMPUTED, UNKNOWN)), **inputs}
         if "disks" in inputs:
-            planned["disks"] = vm_disks.plan(state, inputs["disks"])
+            planned["disks"] = vm_update.plan(state, inputs["disks"])
         tags, previous = inputs.get("tags"), get(state, "tags", default=[])
         if isinstance(tags, list) and Counter(tags) == Counter(previous):  # The order is ignored, but not the number.
             planned["tags"] = previous
@@ -74,7 +72,7 @@ class Vm(Resource):
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Return the changed properties that replace the VM. For another ID, the bridge cannot tell which one does."""
-        return ["__meta" if name == "vmId" else name for name in vm_changes.replacements(state, planned, changed)]
+        return ["__meta" if name == "vmId" else name for name in vm_update.replacements(state, planned, changed)]
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the VM, and boot it if ``started`` is set. ``vmCreateCustom`` keeps a VM that fails to start."""
@@ -89,11 +87,11 @@ class Vm(Resource):
             number = vm_state.allocate_vmid(planned, state)
             vm = vm_state.with_computed({**planned, "vmId": number})
             if "disks" in vm:
-                vm["disks"] = vm_disks.create(vm)
+                vm["disks"] = vm_update.create(vm)
             image = vm_state.boot_image(vm, state)
             vm_state.check_references(vm, state)
             if self._session.uses_token:
-                tags.check(state, (), vm.get("tags") or ())
+                session.check(state, (), vm.get("tags") or ())
             state["vms"][str(number)] = vm_state.new_entry(vm, image)
         try:
             if vm["started"] and not vm.get("template"):
@@ -139,7 +137,7 @@ class Vm(Resource):
         self._session.reach(stored["node"])
         reported = vm_state.reported(stored, state, running=await is_running(stored, self._machines))
         configuration = {name: value for name, value in reported.items() if name not in _NOT_REFRESHED}
-        disks = {"disks": vm_disks.read(state, reported["disks"])} if "disks" in state else {}
+        disks = {"disks": vm_update.read(state, reported["disks"])} if "disks" in state else {}
         return {**state, **configuration, **disks}
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
@@ -153,14 +151,14 @@ class Vm(Resource):
             raise ProviderError(f"VM {number} does not exist")
         self._session.reach(stored["node"])
         reported = vm_state.reported(stored, {}, running=await is_running(stored, self._machines))
-        return number, {**reported, "disks": vm_disks.imported(reported["disks"])}
+        return number, {**reported, "disks": vm_update.imported(reported["disks"])}
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the VM, and reboot it if the real provider would. A VM that then fails to start stays off."""
         self._session.reach(state["nodeName"])
         # ``vmUpdate`` sends a setting that needs root only if it has changed.
         self._check_token_permissions({name: planned.get(name) for name in changed_properties(state, planned)})
-        vm_changes.check_update(state, planned)
+        vm_update.check_update(state, planned)
         if planned["nodeName"] != state["nodeName"]:
             await self._migrate(resource_id, state, planned)
         vm = vm_state.with_computed(planned)
@@ -168,10 +166,10 @@ class Vm(Resource):
         stored = before["vms"].get(resource_id)
         if stored is None:
             raise ProviderError(f"VM {resource_id} does not exist")
-        vm_changes.check_host(resource_id, stored["node"], vm["nodeName"])
+        vm_update.check_host(resource_id, stored["node"], vm["nodeName"])
         vm_state.check_references(vm, before)
         if self._session.uses_token and "tags" in changed_properties(state, vm):
-            tags.check(before, stored["has"].get("tags") or (), vm.get("tags") or ())
+            session.check(before, stored["has"].get("tags") or (), vm.get("tags") or ())
         stored["running"] = await is_running(stored, self._machines)
         changes_disks, failure = "disks" in changed_properties(state, planned), None
         with self._session.store.transaction() as store:
@@ -194,12 +192,12 @@ class Vm(Resource):
             await _wait_for_agent(vm, stored["image"])
         if not vm.get("disks"):
             return vm
-        return {**vm, "disks": vm_disks.read(vm, volumes.with_pending(updated)["disks"])}  # ``vmUpdate`` ends so
+        return {**vm, "disks": vm_update.read(vm, volumes.with_pending(updated)["disks"])}  # ``vmUpdate`` ends so
 
     async def _migrate(self, resource_id: str, state: Properties, planned: Properties) -> None:
         """Migrate the VM before any other change, as ``vmUpdate`` does. HA migrates a VM that it manages."""
         stored = self._session.store.read()["vms"].get(resource_id, {})
-        vm_changes.check_host(resource_id, stored.get("node"), state["nodeName"])
+        vm_update.check_host(resource_id, stored.get("node"), state["nodeName"])
         needed = ("/", "Sys.Console") if stored.get("ha") else (f"/vms/{resource_id}", "VM.Migrate")
         for path, privilege in (("/", "Sys.Audit"), needed):
             if self._session.uses_token and site.lacks_privilege(privilege):
@@ -235,7 +233,7 @@ class Vm(Resource):
         """
         self._session.reach(state["nodeName"])
         stored = self._session.store.read()["vms"].get(resource_id, {})
-        vm_changes.check_host(resource_id, stored.get("node"), state["nodeName"])
+        vm_update.check_host(resource_id, stored.get("node"), state["nodeName"])
         tasks.check_unlocked(stored)
         tasks.check_idle(stored)
         shuts_down = stored["running"] and get(state, "agent", "enabled") and not state.get("stopOnDestroy")

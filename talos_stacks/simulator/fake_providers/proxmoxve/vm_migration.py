@@ -10,8 +10,9 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve import site, tasks, vm_state
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import is_running
+from talos_stacks.simulator.fake_providers.proxmoxve import site, vm_state
+from talos_stacks.simulator.fake_providers.proxmoxve import store as tasks
+from talos_stacks.simulator.fake_providers.proxmoxve.power import is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.proxmoxve.volumes import unused, volume_id
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get

@@ -9,7 +9,7 @@ from itertools import count
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.proxmoxve import site
-from talos_stacks.simulator.fake_providers.proxmoxve.errors import ApiError, invalid_parameter
+from talos_stacks.simulator.fake_providers.proxmoxve.site import ApiError, invalid_parameter
 
 PATH = "pathInDatastore"
 INTERFACE = re.compile(r"(ide|sata|scsi|virtio)\d+")

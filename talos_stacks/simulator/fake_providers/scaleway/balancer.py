@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.resource import get
-from talos_stacks.simulator.fake_providers.scaleway import package
+from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.network import attach, private_ips
 from talos_stacks.simulator.fake_providers.scaleway.resource import ScalewayResource
 from talos_stacks.simulator.fake_providers.schema import Failure
@@ -32,7 +32,7 @@ def _go_duration(text: Value) -> str:
 class LoadBalancer(ScalewayResource):
     """A load balancer in a private network."""
 
-    schema, kind = package.BALANCER, "load balancer"
+    schema, kind = resource.BALANCER, "load balancer"
     references = (
         ("privateNetworks.*.privateNetworkId", "private network"),
         ("privateNetworks.*.ipamIds", "address"),
@@ -70,7 +70,7 @@ class LoadBalancer(ScalewayResource):
 class Backend(ScalewayResource):
     """The servers behind a load balancer, with their health check."""
 
-    schema, kind = package.BACKEND, "backend"
+    schema, kind = resource.BACKEND, "backend"
     references = (("lbId", "load balancer"),)
     replaced_by = frozenset({"lbId"})
     defaults = MappingProxyType(
@@ -111,7 +111,7 @@ class Backend(ScalewayResource):
 class Frontend(ScalewayResource):
     """A TCP port of a load balancer."""
 
-    schema, kind = package.FRONTEND, "frontend"
+    schema, kind = resource.FRONTEND, "frontend"
     references = (
         ("lbId", "load balancer"),
         ("backendId", "backend"),

@@ -1,21 +1,151 @@
-"""The fake Scaleway cloud: its credentials, project, region and zone."""
+"""The fake Scaleway cloud: its credentials, its object storage and the resources that exist before any update."""
 
+import asyncio
 import re
 import ssl
+import urllib.error
+import urllib.request
 import uuid
 from collections.abc import Callable, Mapping
-from typing import Any
+from datetime import timedelta
+from typing import Any, Literal
 
 from talos_stacks.simulator.fake_providers import cloud
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.fake_providers.scaleway import existing
-from talos_stacks.simulator.fake_providers.scaleway.storage import S3
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_HOST
+
+_TIMEOUT = 10.0  # seconds
+_HEAD_SIZE = 4096
+"""How many bytes of an object are read."""
+
+
+class S3:
+    """Calls the S3 server at Scaleway's endpoint, as the real provider does."""
+
+    def __init__(self) -> None:
+        self._options: dict[str, Any] = {}
+        self._keys: dict[str, Any] = {}
+
+    def open(self, access_key: str, secret_key: str, region: str) -> None:
+        """Set the credentials and the region."""
+        self._keys = {"access_key_id": access_key, "secret_access_key": secret_key, "token": None, "expires_at": None}
+        self._options = {"endpoint": f"https://s3.{region}.scw.cloud", "region": region}
+
+    async def create(self, bucket: str) -> None:
+        """Create a bucket."""
+        await self._bucket_request("PUT", bucket)
+
+    async def delete(self, bucket: str, *, force: bool) -> None:
+        """Delete a bucket. Raises ProviderError if it is not empty, unless ``force`` is set."""
+        import obstore
+
+        store = self._store(bucket)
+        objects = [str(item["path"]) for page in obstore.list(store) for item in page]
+        if objects and not force:
+            raise ProviderError(f"bucket {bucket} is not empty")
+        await obstore.delete_async(store, objects)
+        await self._bucket_request("DELETE", bucket)
+
+    async def read(self, bucket: str, key: str) -> bytes:
+        """Return an object's first bytes. Raises ProviderError if it does not exist."""
+        import obstore
+
+        store = self._store(bucket)
+        try:
+            size = (await obstore.head_async(store, key))["size"]
+            return bytes(await obstore.get_range_async(store, key, start=0, end=min(size, _HEAD_SIZE)))
+        except FileNotFoundError:
+            raise ProviderError(f"object {key} was not found in bucket {bucket}") from None
+
+    async def _bucket_request(self, method: Literal["PUT", "DELETE"], bucket: str) -> None:
+        """Send a request for the bucket itself. obstore handles only objects, but it can sign the URL."""
+        import obstore
+
+        url = obstore.sign(self._store(bucket), method, "", timedelta(minutes=1))
+        request = urllib.request.Request(url, method=method)  # noqa: S310
+        try:
+            with await asyncio.to_thread(urllib.request.urlopen, request, timeout=_TIMEOUT):
+                return
+        except urllib.error.URLError as error:
+            raise ProviderError(f"bucket {bucket}: {getattr(error, 'reason', error)}") from error
+
+    def _store(self, bucket: str) -> Any:
+        from obstore.store import S3Store
+
+        keys: Any = self._keys
+        return S3Store(bucket, credential_provider=lambda: keys, **self._options)
+
+
+def preexisting() -> cloud.Inventory:
+    """Return the preexisting resources of the current lab, by id."""
+    return cloud.preexisting(lambda stack: from_cluster(stack.cluster) | from_foundation(stack.foundation))
+
+
+def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the resources that a cluster topology refers to, by id."""
+    platform, nodes = cluster.get("platform") or {}, (cluster.get("network") or {}).get("nodes")
+    zone, gateway = str(platform.get("zone")), platform.get("gateway") or {}
+    region = zone.rpartition("-")[0]
+    cidr = nodes[0] if isinstance(nodes, list) else nodes
+    return _with_ids(
+        {
+            f"{region}/{platform.get('vpc')}": {"kind": "vpc", "name": "vpc"},
+            f"{region}/{platform.get('privateNetwork')}": {
+                "kind": "private network",
+                "name": "network",
+                "cidr": cidr,
+                "routed": True,
+            },
+            f"{zone}/{gateway.get('ip')}": {"kind": "public address", "name": gateway.get("address")},
+        }
+    )
+
+
+def from_foundation(foundation: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the resources that a foundation refers to, by id. ``state`` has what an import reads."""
+    zone = str(foundation.get("zone"))
+    region = zone.rpartition("-")[0]
+    parts = {key: foundation.get(key) or {} for key in ("network", "gateway", "database", "registry")}
+    network, gateway, subnet = parts["network"], parts["gateway"], parts["network"].get("subnet")
+    endpoint = {"pnId": f"{region}/{network.get('id')}", "ip": str(subnet).rpartition(".")[0] + ".200", "port": 5432}
+    resources: dict[str, dict[str, Any]] = {
+        f"{region}/{network.get('vpc')}": {"kind": "vpc", "name": "vpc"},
+        f"{region}/{network.get('id')}": {
+            "kind": "private network",
+            "name": "network",
+            "cidr": subnet,
+            "routed": "inside" not in gateway,
+            "state": {"ipv4Subnet": {"subnet": subnet}},
+        },
+        f"{zone}/{gateway.get('ip')}": {"kind": "public address", "name": gateway.get("address")},
+        f"{zone}/{gateway.get('id')}": {"kind": "public gateway", "name": "gateway"},
+        f"{region}/{parts['database'].get('id')}": {
+            "kind": "database instance",
+            "name": "database",
+            "state": {"privateNetwork": endpoint},
+        },
+        f"{region}/{parts['registry'].get('id')}": {
+            "kind": "registry namespace",
+            "name": "registry",
+            "state": {"endpoint": f"rg.{region}.scw.cloud/registry"},
+        },
+    }
+    secrets = [parts["database"].get("password") or {}, *(foundation.get("secrets") or {}).values()]
+    for secret in secrets:
+        resources[f"{region}/{secret.get('secret', secret.get('id'))}"] = {"kind": "secret", "name": "secret"}
+    for bucket in (foundation.get("buckets") or {}).values():
+        resources[f"{region}/{bucket.get('id')}"] = {"kind": "bucket", "name": bucket.get("id")}
+    return _with_ids(resources)
+
+
+def _with_ids(resources: dict[str, dict[str, Any]]) -> dict[str, dict[str, Any]]:
+    return {resource_id: entry for resource_id, entry in resources.items() if not resource_id.endswith("/None")}
+
 
 LIMITS = "LAB_SCALEWAY_LIMITS"
 _UUID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
@@ -39,7 +169,7 @@ class Cloud(cloud.Cloud):
         self,
         machines: SimulatorClient,
         store: Store | None = None,
-        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.preexisting,
+        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = preexisting,
         storage: S3 | None = None,
     ) -> None:
         """``storage`` defaults to the lab's S3 server."""

@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.fake_providers.scaleway import package
+from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 from talos_stacks.simulator.fake_providers.scaleway.resource import ScalewayResource, derived_uuid
 from talos_stacks.simulator.fake_providers.schema import Failure
@@ -18,7 +18,7 @@ _AVAILABLE, _ERROR = "available", "error"
 class Bucket(ScalewayResource):
     """A bucket in the lab's object storage."""
 
-    schema, kind = package.BUCKET, "bucket"
+    schema, kind = resource.BUCKET, "bucket"
     replaced_by = frozenset({"name", "objectLockEnabled", "projectId", "region"})
     plan_defaults = MappingProxyType({"acl": "private"})
     optional_computed = ("lifecycleRules.id", "versioning")
@@ -53,7 +53,7 @@ class Bucket(ScalewayResource):
 class Snapshot(ScalewayResource):
     """A snapshot imported from a bucket. The provider waits for the import, but does not check its result."""
 
-    schema, kind = package.SNAPSHOT, "snapshot"
+    schema, kind = resource.SNAPSHOT, "snapshot"
     replaced_by = frozenset({"import", "projectId", "zone"})
     unreadable = frozenset({"import"})
 
@@ -83,7 +83,7 @@ class Snapshot(ScalewayResource):
 class Image(ScalewayResource):
     """An image. Its snapshot cannot be deleted while it exists."""
 
-    schema, kind = package.IMAGE, "image"
+    schema, kind = resource.IMAGE, "image"
     references = (("rootVolumeId", "snapshot"),)
     replaced_by = frozenset({"projectId", "rootVolumeId", "zone"})
     computed = ("state",)

@@ -1,22 +1,25 @@
-"""VPCs, private networks, reserved addresses and public gateways."""
+"""VPCs, private networks, reserved addresses, and public gateways with their port forwards."""
 
 import ipaddress
 from collections.abc import Iterable
+from http import HTTPStatus
 from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.resource import ProviderError, get
-from talos_stacks.simulator.fake_providers.scaleway import package
+from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, get
+from talos_stacks.simulator.fake_providers.scaleway import resource
+from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 from talos_stacks.simulator.fake_providers.scaleway.resource import (
     PRIVATE_IPS,
     ScalewayResource,
     derived_uuid,
     mac,
+    uuid_of,
     with_bare_ids,
 )
 from talos_stacks.simulator.fake_providers.schema import Failure
-from talos_stacks.simulator.fake_providers.values import Properties
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _RESERVED = (0, 1, -2, -1)
 """The indexes of the addresses that Scaleway reserves in a private network."""
@@ -27,7 +30,7 @@ _IPV6_SUBNET = "fd5f:519c:6d46:68d5::/64"
 class Vpc(ScalewayResource):
     """A VPC."""
 
-    schema, kind = package.VPC, "vpc"
+    schema, kind = resource.VPC, "vpc"
     replaced_by = frozenset({"enableTransitivity", "projectId", "region"})
     constants = MappingProxyType({"enableCustomRoutesPropagation": True, "enableRouting": True})
 
@@ -35,7 +38,7 @@ class Vpc(ScalewayResource):
 class PrivateNetwork(ScalewayResource):
     """A private network with one IPv4 subnet."""
 
-    schema, kind = package.PRIVATE_NETWORK, "private network"
+    schema, kind = resource.PRIVATE_NETWORK, "private network"
     references = (("vpcId", "vpc"),)
     replaced_by = frozenset({"ipv4Subnet", "ipv6Subnets", "projectId", "region", "vpcId"})
     constants = MappingProxyType({"isRegional": True})
@@ -80,7 +83,7 @@ def _subnet(network_id: str, cidr: str, network: Properties) -> Properties:
 class Address(ScalewayResource):
     """An IPAM reservation in a private network."""
 
-    schema, kind = package.ADDRESS, "address"
+    schema, kind = resource.ADDRESS, "address"
     references = (("sources.*.privateNetworkId", "private network"),)
     replaced_by = frozenset({"address", "isIpv6", "projectId", "region"})
     computed = ("addressCidr",)
@@ -140,7 +143,7 @@ def attach(address: str, network: str, resource_id: str, inventory: Inventory) -
 class PublicGateway(ScalewayResource):
     """A public gateway."""
 
-    schema, kind = package.GATEWAY, "public gateway"
+    schema, kind = resource.GATEWAY, "public gateway"
     references = (("ipId", "public address"),)
     replaced_by = frozenset({"ipId", "projectId", "zone"})
     constants = MappingProxyType({"allowedIpRanges": ["0.0.0.0/0"], "bastionPort": 61000, "status": "running"})
@@ -160,7 +163,7 @@ class PublicGateway(ScalewayResource):
 class GatewayNetwork(ScalewayResource):
     """A gateway's attachment to a private network. Machines get a default route only if it pushes one."""
 
-    schema, kind = package.GATEWAY_NETWORK, "gateway network"
+    schema, kind = resource.GATEWAY_NETWORK, "gateway network"
     references = (
         ("gatewayId", "public gateway"),
         ("privateNetworkId", "private network"),
@@ -196,3 +199,77 @@ def has_default_route(network: str, inventory: Inventory) -> bool:
     return inventory[network].get("routed") or any(
         entry["routes"] for entry in dependents(inventory, network, GatewayNetwork.kind)
     )
+
+
+_API_FIELDS = {
+    "publicPort": "public_port",
+    "privateIp": "private_ip",
+    "privatePort": "private_port",
+    "protocol": "protocol",
+}
+
+
+class Port(Resource):
+    """A PAT rule. Its port is open for as long as it exists."""
+
+    schema = resource.PORT
+    replaced_by = frozenset({"zone"})
+    uses_plugin_sdk = True
+    defaults = MappingProxyType({"protocol": "both"})
+
+    def __init__(self, cloud: Cloud) -> None:
+        self._cloud = cloud
+
+    async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
+        """Fill in the default zone, and the times."""
+        times = {name: (state or {}).get(name, UNKNOWN) for name in ("createdAt", "updatedAt")}
+        return {**self._cloud.default_location(self.schema), **times, **inputs}
+
+    async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
+        """Open the port."""
+        rule = {field: planned[name] for name, field in _API_FIELDS.items()}
+        created = await self._call_api("POST", planned["zone"], rule | {"gateway_id": uuid_of(planned["gatewayId"])})
+        if created is None:
+            raise ProviderError("scaleway-sdk-go: resource is not found")
+        return f"{planned['zone']}/{created['id']}", _state(planned["zone"], created)
+
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the rule, unless the port was closed."""
+        rule = await self._call_api("GET", resource_id)
+        return _state(resource_id.partition("/")[0], rule) if rule else None
+
+    async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
+        """Return an existing rule."""
+        if state := await self.read(resource_id, {}):
+            return resource_id, state
+        raise ProviderError(f"PAT rule {resource_id} could not be found")
+
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Restore the private port. The public port derives from the address, so the program changes nothing else."""
+        if any(planned[name] != state[name] for name in ("publicPort", "privateIp")):
+            raise ProviderError("the lab does not simulate moving a PAT rule")
+        changes = {"private_port": planned["privatePort"], "protocol": planned["protocol"]}
+        updated = await self._call_api("PATCH", resource_id, changes)
+        if updated is None:
+            raise ProviderError("scaleway-sdk-go: resource is not found")
+        return _state(planned["zone"], updated)
+
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Close the port, if it is still open."""
+        await self._call_api("DELETE", resource_id)
+
+    async def _call_api(self, method: str, target: str, body: Any = None) -> Any:
+        """Send a request for a zone's rules or for the rule with an id. Return None if that does not exist."""
+        zone, separator, rule = target.partition("/")
+        response = await self._cloud.call_api(method, f"/vpc-gw/v2/zones/{zone}/pat-rules{separator}{rule}", body)
+        if response.status == HTTPStatus.NOT_FOUND:
+            return None
+        if response.status >= HTTPStatus.BAD_REQUEST:
+            raise ProviderError(f"scaleway-sdk-go: {response.json()['message']}")
+        return response.json() if response.body else None
+
+
+def _state(zone: str, rule: dict[str, Any]) -> Properties:
+    values = {name: rule[field] for name, field in _API_FIELDS.items()}
+    times = dict.fromkeys(("createdAt", "updatedAt"), rule["created_at"])
+    return {**values, **times, "zone": zone, "gatewayId": f"{zone}/{rule['gateway_id']}"}

@@ -1,4 +1,4 @@
-"""Instances and private NICs, which are attached to an Instance that is already running.
+"""Instances, with their placement groups, private NICs and block storage volumes.
 
 The rules are those of internal/services/instance/server.go in terraform-provider-scaleway 2.79.0.
 """
@@ -9,10 +9,9 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
-from talos_stacks.simulator.fake_providers.scaleway import package
+from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.image import check_bootable
 from talos_stacks.simulator.fake_providers.scaleway.network import attach, has_default_route, private_ips
-from talos_stacks.simulator.fake_providers.scaleway.placement import check_room, running
 from talos_stacks.simulator.fake_providers.scaleway.resource import (
     PRIVATE_IPS,
     ScalewayResource,
@@ -25,6 +24,38 @@ from talos_stacks.simulator.fake_providers.scaleway.server_types import check_ty
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
 
+_CAPACITY = 20
+
+
+class PlacementGroup(ScalewayResource):
+    """A placement group."""
+
+    schema, kind = resource.PLACEMENT_GROUP, "placement group"
+    replaced_by = frozenset({"projectId", "zone"})
+    constants = MappingProxyType({"policyRespected": True})
+    defaults = MappingProxyType({"policyMode": "optional", "policyType": "max_availability"})
+    enums = ("policyMode",)
+
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
+        """Store whether the policy is enforced. It can change only while all Instances are off."""
+        is_enforced = planned.get("policyMode") == "enforced"
+        if running(inventory, resource_id) and is_enforced != inventory[resource_id]["insists"]:
+            raise ProviderError("all Instances in a placement group must be powered off to change its policy")
+        return {"insists": is_enforced}
+
+
+def check_room(group: str, inventory: Inventory) -> None:
+    """Raise ProviderError if a group cannot take another Instance."""
+    if sum(entry.get("group") == group for entry in inventory.values()) >= _CAPACITY:
+        raise ProviderError(f"placement group {inventory[group]['name']} already has {_CAPACITY} Instances")
+
+
+def running(inventory: Inventory, group: str | None = None) -> int:
+    """Return the number of Instances that are powered on, optionally only those of one group."""
+    servers = (entry for entry in inventory.values() if entry["kind"] == "server" and not entry.get("stopped"))
+    return sum(group in (None, server["group"]) for server in servers)
+
+
 _GB = 10**9
 _LOCAL = "l_ssd"
 _VOLUMES = "additionalVolumeIds"
@@ -36,7 +67,7 @@ _MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
 class InstanceServer(ScalewayResource):
     """An Instance. It starts when it is created, but is unreachable until it has a private NIC."""
 
-    schema, kind = package.SERVER, "server"
+    schema, kind = resource.SERVER, "server"
     references = (
         ("placementGroupId", "placement group"),
         ("additionalVolumeIds.*", "volume"),
@@ -246,7 +277,7 @@ def _check_new(planned: Properties, inventory: Inventory) -> None:
 class PrivateNic(ScalewayResource):
     """A private NIC. Once it is attached, Talos gets its address by DHCP and becomes reachable."""
 
-    schema, kind = package.PRIVATE_NIC, "network card"
+    schema, kind = resource.PRIVATE_NIC, "network card"
     references = (
         ("serverId", "server"),
         ("privateNetworkId", "private network"),
@@ -334,3 +365,32 @@ def _hardware(resource_id: str, inventory: Inventory, address: str, nic: str) ->
         "talos_version": server["facts"]["version"],
         "schematic": server["facts"]["schematic"],
     }
+
+
+class Volume(ScalewayResource):
+    """A volume."""
+
+    schema, kind = resource.VOLUME, "volume"
+    replaced_by = frozenset({"instanceVolumeId", "projectId", "zone"})
+
+    def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
+        """Shrinking replaces the volume with an empty one (``customDiffCannotShrink`` in the real provider)."""
+        shrinks = planned["sizeInGb"] < state["sizeInGb"]
+        return [*super().replacements(state, planned, changed), *(["sizeInGb"] if shrinks else [])]
+
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
+        """Store the size and the tags."""
+        return {"size": planned["sizeInGb"], "tags": planned.get("tags") or []}
+
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Update the volume, and show its size to the Instance."""
+        updated = await super().update(resource_id, state, planned, inputs)
+        with self._cloud.transaction() as inventory:
+            users = [
+                key
+                for key, entry in inventory.items()
+                if entry["kind"] == InstanceServer.kind and resource_id in entry["uses"]
+            ]
+        for server_id in users:
+            await self._cloud.update_disks(server_id, describe_disks)
+        return updated

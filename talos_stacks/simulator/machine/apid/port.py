@@ -13,7 +13,7 @@ from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.apid.relay import Proxy
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.wiring import Wiring
-from talos_stacks.simulator.networking.loopback import can_listen
+from talos_stacks.simulator.networking.namespace import can_listen
 
 _LINGER = 0.05  # real seconds for flushing responses that were already written
 _RESPONSE_TIMEOUT = 5.0  # real seconds

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.simulator.image_factory.schematic import extensions_in
+from talos_stacks.simulator.image_factory.images import extensions_in
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.resources.block import BLOCK

@@ -7,7 +7,7 @@ from typing import Protocol
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ServiceEvent, ServiceEvents, ServiceHealth, ServiceInfo
-from talos_stacks.simulator.image_factory.schematic import extensions_in
+from talos_stacks.simulator.image_factory.images import extensions_in
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.views import EtcdView, UserPodsView
 

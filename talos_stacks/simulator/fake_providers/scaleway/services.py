@@ -1,4 +1,4 @@
-"""Managed databases. Only addresses, users and passwords are modeled; no database runs."""
+"""The managed services of a foundation: databases, secrets and container registries."""
 
 import hashlib
 import ipaddress
@@ -8,7 +8,7 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
-from talos_stacks.simulator.fake_providers.scaleway import package
+from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.network import booked_addresses
 from talos_stacks.simulator.fake_providers.scaleway.resource import PRIVATE_IPS, ScalewayResource, derived_uuid
 from talos_stacks.simulator.fake_providers.schema import Failure
@@ -28,7 +28,7 @@ def digest(text: str) -> str:
 class Instance(ScalewayResource):
     """A PostgreSQL instance in a private network."""
 
-    schema, kind = package.DATABASE_INSTANCE, "database instance"
+    schema, kind = resource.DATABASE_INSTANCE, "database instance"
     references = (("privateNetwork.pnId", "private network"),)
     replaced_by = frozenset({"initSettings", "privateNetwork", "projectId", "region", "snapshotId", "userName"})
     constants = MappingProxyType(
@@ -150,14 +150,14 @@ class _Named(ScalewayResource):
 class Database(_Named):
     """A database in an instance."""
 
-    schema, kind = package.DATABASE, "database"
+    schema, kind = resource.DATABASE, "database"
     constants = MappingProxyType({"managed": True, "owner": "_rdb_superadmin", "size": "7736467"})
 
 
 class User(_Named):
     """A database user. The inventory has only a hash of the password."""
 
-    schema, kind = package.DATABASE_USER, "database user"
+    schema, kind = resource.DATABASE_USER, "database user"
     unreadable = frozenset({"password"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
@@ -175,7 +175,7 @@ class User(_Named):
 class Privilege(ScalewayResource):
     """A user's permission on a database. A user without one has no access."""
 
-    schema, kind = package.PRIVILEGE, "privilege"
+    schema, kind = resource.PRIVILEGE, "privilege"
     references = (("instanceId", "database instance"),)
     replaced_by = frozenset({"instanceId", "region"})
     constants = MappingProxyType({"permissionStatus": "synced"})
@@ -194,3 +194,54 @@ class Privilege(ScalewayResource):
             if name not in {entry["name"] for entry in dependents(inventory, planned["instanceId"], kind)}:
                 raise ProviderError(f"{kind} {name} could not be found")
         return {}
+
+
+class Secret(ScalewayResource):
+    """A secret, which is empty until it has a version."""
+
+    schema, kind = resource.SECRET, "secret"
+    replaced_by = frozenset({"projectId", "region", "type"})
+    constants = MappingProxyType({"status": "ready"})
+    defaults = MappingProxyType({"path": "/", "type": "opaque"})
+    enums = ("type",)
+
+
+class Version(ScalewayResource):
+    """A version of a secret."""
+
+    schema, kind = resource.SECRET_VERSION, "secret version"
+    references = (("secretId", "secret"),)
+    replaced_by = frozenset({"data", "dataWoVersion", "region", "secretId"})
+    computed = ("revision",)
+    constants = MappingProxyType({"status": "enabled"})
+    unreadable = frozenset({"data"})
+
+    def check(self, name: str, inputs: Properties) -> list[Failure]:
+        """Require ``data``. Whether the real plugin sends its write-only variant is unverified."""
+        return [] if "data" in inputs else [Failure("data", "data: required in the lab")]
+
+    def new_id(self, planned: Properties) -> str:
+        """Return the secret's id with the next revision number."""
+        with self._cloud.transaction() as inventory:
+            revisions = [version["revision"] for version in dependents(inventory, planned["secretId"], self.kind)]
+        return f"{planned['secretId']}/{max(revisions, default=0) + 1}"
+
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
+        """Store the revision number and the hash."""
+        return {"revision": int(resource_id.rpartition("/")[2]), "data": digest(planned["data"])}
+
+    def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
+        """Return the revision."""
+        return {"revision": str(inventory[resource_id]["revision"])}
+
+
+class Namespace(ScalewayResource):
+    """A registry namespace. At Scaleway, its name is unique across all customers."""
+
+    schema, kind = resource.NAMESPACE, "registry namespace"
+    replaced_by = frozenset({"name", "projectId", "region"})
+    computed = ("endpoint",)
+
+    def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
+        """Return the endpoint to push images to."""
+        return {"endpoint": f"rg.{planned['region']}.scw.cloud/{planned['name']}"}

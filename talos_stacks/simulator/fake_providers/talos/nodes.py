@@ -1,20 +1,27 @@
-"""``ConfigurationApply``: applies a machine config to a node."""
+"""The resources that call a node: ``ConfigurationApply``, ``Bootstrap`` and ``Kubeconfig``."""
 
 import asyncio
 import hashlib
+from datetime import timedelta
+from functools import partial
+
+import yaml
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.models import ApplyMode
 from talos_stacks.machinery import ConfigError, parse_configuration, read_patches
 from talos_stacks.machinery.documents import write_documents
+from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.machinery.patches import apply_patches
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure
-from talos_stacks.simulator.fake_providers.talos import bundle, connect, package
-from talos_stacks.simulator.fake_providers.talos.clients import check_clients
+from talos_stacks.simulator.fake_providers.talos import client
+from talos_stacks.simulator.fake_providers.talos import client as bundle
+from talos_stacks.simulator.fake_providers.talos import client as connect
+from talos_stacks.simulator.fake_providers.talos.client import check_clients
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value, has_unknown, normalized
 
-_RESOURCE_ID = "machine_configuration_apply"
+_APPLY_ID = "machine_configuration_apply"
 _MODES = ("auto", "reboot", "no_reboot", "staged", "staged_if_needing_reboot")
 _ON_DESTROY: Properties = {"reset": False, "graceful": True, "reboot": False}
 _TIMEOUTS = {"create", "update", "delete"}
@@ -29,7 +36,7 @@ class ConfigurationApply(Resource):
     A refresh does not contact the node, and changing ``node`` is an update.
     """
 
-    schema = package.CONFIGURATION_APPLY
+    schema = client.CONFIGURATION_APPLY
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require one config, one client configuration and a valid mode, with the real provider's errors."""
@@ -71,7 +78,7 @@ class ConfigurationApply(Resource):
         await _apply(planned, inputs, "create")
         if (timeouts := inputs.get("timeouts")) and set(timeouts) != _TIMEOUTS:
             raise ProviderError("recovered raw state does not byte-for-byte match the original raw state")
-        return _RESOURCE_ID, planned
+        return _APPLY_ID, planned
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Apply the new config."""
@@ -117,7 +124,7 @@ async def _resolve_mode(state: Properties | None, planned: Properties, inputs: P
     node = planned["node"]
     try:
         applied = await connect.call_in_any_mode(
-            planned, bundle.credentials(inputs), lambda client: client.apply(merged, dry_run=True)
+            planned, client.credentials(inputs), lambda client: client.apply(merged, dry_run=True)
         )
     except (TalosError, ProviderError) as error:
         await warn(f"Cannot check reboot requirement: Node {node}: {error}. Using 'auto' mode (may reboot).")
@@ -132,7 +139,7 @@ async def _resolve_mode(state: Properties | None, planned: Properties, inputs: P
 
 
 async def _apply(planned: Properties, inputs: Properties, operation: str) -> None:
-    credentials = bundle.credentials(inputs)
+    credentials = client.credentials(inputs)
     merged = planned.get("machineConfiguration") or _merge_patches(inputs)
     mode = ApplyMode[planned["resolvedApplyMode"].upper()]
     await connect.retry(
@@ -146,7 +153,7 @@ async def _apply(planned: Properties, inputs: Properties, operation: str) -> Non
 
 async def _reset(state: Properties) -> None:
     """Wipe STATE and EPHEMERAL, and wait until the machine is down or back in maintenance mode."""
-    credentials = bundle.credentials(state)
+    credentials = client.credentials(state)
     seconds = connect.timeout_of(state, "delete")
 
     async def reset(client: Client) -> None:
@@ -170,3 +177,126 @@ async def _is_up(state: Properties, credentials: Credentials) -> bool:
     except TalosError:
         return False
     return True
+
+
+_BOOTSTRAP_ID = "machine_bootstrap"
+
+
+class Bootstrap(Resource):
+    """Bootstraps etcd on creation. Like the real provider, it retries an already bootstrapped node until the timeout.
+
+    Update and delete change only the state.
+    """
+
+    schema = client.BOOTSTRAP
+
+    def check(self, name: str, inputs: Properties) -> list[Failure]:
+        """Require exactly one client configuration."""
+        check_clients(inputs)
+        return []
+
+    async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
+        """Default the endpoint to the node, and keep write-only values out of the state."""
+        planned = {name: value for name, value in inputs.items() if not name.endswith("Wo")}
+        planned.setdefault("endpoint", inputs["node"])
+        return planned
+
+    async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
+        """Retry the bootstrap until it succeeds or times out. Only InvalidArgument fails immediately."""
+        credentials = client.credentials(inputs)
+        bootstrap = partial(Client.bootstrap, timeout=client.NO_DEADLINE)
+        await client.retry(
+            lambda: client.call_in_any_mode(planned, credentials, bootstrap),
+            client.timeout_of(planned, "create"),
+            "Error bootstrapping node",
+        )
+        return _BOOTSTRAP_ID, planned
+
+    async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
+        """Import with any id, without contacting the node. All properties are null."""
+        names = ("clientConfiguration", "clientConfigurationWo", "endpoint", "node")
+        return _BOOTSTRAP_ID, {**dict.fromkeys(names), "timeouts": {"create": None}}
+
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Store the new values."""
+        return planned
+
+
+_COMPUTED = ("kubeconfigRaw", "kubernetesClientConfiguration")
+
+
+class Kubeconfig(Resource):
+    """Its id is the cluster name. It is renewed once its certificate expires within ``certificateRenewalDuration``."""
+
+    schema = client.KUBECONFIG
+
+    async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
+        """Keep the stored kubeconfig unless it expires soon. An invalid certificate is an error."""
+        planned = {"certificateRenewalDuration": "720h", "endpoint": inputs["node"], **inputs}
+        computed = {name: state.get(name) for name in _COMPUTED} if state else dict.fromkeys(_COMPUTED, UNKNOWN)
+        if state and _expires_soon(state, planned):
+            computed = dict.fromkeys(_COMPUTED, UNKNOWN)
+        return {**planned, **computed}
+
+    async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
+        """Fetch the kubeconfig."""
+        cluster, fetched = await _fetch(planned, "create")
+        return cluster, {**planned, **fetched}
+
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Fetch a new kubeconfig if the stored one expires soon."""
+        if not _expires_soon(state, planned):
+            return {**planned, **{name: state.get(name) for name in _COMPUTED}}
+        _, fetched = await _fetch(planned, "update")
+        return {**planned, **fetched}
+
+
+def _expires_soon(state: Properties, planned: Properties) -> bool:
+    certificate = get(state, "kubernetesClientConfiguration", "clientCertificate")
+    text = planned["certificateRenewalDuration"]
+    if certificate is None or text is UNKNOWN:
+        return False
+    nanoseconds = parse_go_duration(text)
+    if nanoseconds is None:
+        raise ProviderError(f"failed to parse certificate renewal duration in plan: {text}")
+    return bundle.expires_within(certificate, "kubernetes client certificate", timedelta(seconds=nanoseconds / 1e9))
+
+
+async def _fetch(planned: Properties, operation: str) -> tuple[str, Properties]:
+    credentials = bundle.credentials(planned)
+    raw = await connect.retry(
+        lambda: connect.call_in_any_mode(planned, credentials, Client.kubeconfig),
+        connect.timeout_of(planned, operation),
+        "failed to retrieve kubeconfig",
+    )
+    name, client = _parse(raw)
+    return name, {"kubeconfigRaw": raw, "kubernetesClientConfiguration": client}
+
+
+def _parse(raw: str) -> tuple[str, Properties]:
+    """Return the cluster name and the client configuration. A kubeconfig without them crashes the real plugin."""
+    try:
+        document = yaml.load(raw, Loader=yaml.CSafeLoader)
+    except yaml.YAMLError as error:
+        raise ProviderError("failed to parse kubeconfig: it is not YAML") from error
+    context = _find_entry(document, "contexts", get(document, "current-context"), "context")
+    name = get(context, "cluster")
+    cluster = _find_entry(document, "clusters", name, "cluster")
+    user = _find_entry(document, "users", get(context, "user"), "user")
+    if not cluster or not user:
+        raise ProviderError("the kubeconfig names no cluster and user: the real plugin crashes on it")
+    client = {
+        "host": cluster.get("server", ""),
+        "caCertificate": cluster.get("certificate-authority-data", ""),
+        "clientCertificate": user.get("client-certificate-data", ""),
+        "clientKey": user.get("client-key-data", ""),
+    }
+    return str(name), client
+
+
+def _find_entry(document: Value, section: str, name: Value, key: str) -> Properties:
+    for item in get(document, section, default=[]):
+        if get(item, "name") == name:
+            value = get(item, key)
+            return value if isinstance(value, dict) else {}
+    return {}
