@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machinery import client_certificate, talosconfig
-from talos_stacks.simulator.machine.api.kubeconfig import admin_kubeconfig
+from talos_stacks.simulator.machine.api.lifecycle import admin_kubeconfig
 from tests.simulator.machine.lab import Lab
 from tools.programs import find_program
 

@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.hardware import read_hardware
 from talos_stacks.lifecycle.inspection.disks import disk_faults
-from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine.hardware import Disk
 from tests.documents import document
 from tests.lifecycle.inspection.support import GIB, config
 from tests.simulator.machine.devices import volume

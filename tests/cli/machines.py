@@ -14,8 +14,8 @@ import yaml
 from talos_stacks.cli.main import main
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machinery import client_certificate, talosconfig
-from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
+from talos_stacks.simulator.machine.hardware import Disk
 from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.state.deployed import AppliedConfig
 from tests.cli.states import deployed_state

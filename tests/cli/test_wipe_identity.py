@@ -11,8 +11,8 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.node.leftover_cordons import remove_leftover_cordons
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.simulator.machine.block.partitions import Partitions
-from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine.hardware import Disk
+from talos_stacks.simulator.machine.partitions import Partitions
 from tests.advice.following import follow
 from tests.cli.machines import Commands
 from tests.lifecycle.kubernetes_upgrade.support import api

@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.machineconfig.network_changes import left_after_revert
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.structure import DOCUMENTS
-from talos_stacks.simulator.machine.resources.network import NETWORK
+from talos_stacks.simulator.machine.resources.hardware import NETWORK
 from tests.contract.recordings import FOLDER
 from tests.documents import document
 from tests.simulator.machine.lab import until

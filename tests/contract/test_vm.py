@@ -6,7 +6,7 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine.hardware import Disk
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import SHARED_DIFFERENCES, VM_DIFFERENCES
 from tests.contract.mismatches import assert_answers_as_recorded, assert_differences_occur

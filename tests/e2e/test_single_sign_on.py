@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from talos_stacks.engine.shims import write_script
-from talos_stacks.simulator.machine.kubernetes.audit import LOG_ON_TALOS
+from talos_stacks.simulator.machine.kubernetes.arguments import LOG_ON_TALOS
 from tests.e2e.support import oidc
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talosctl import TALOSCTL, talosctl

@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.machineconfig.disk_settings import slot_expression
 from talos_stacks.machineconfig.impact import Impact, effects
 from talos_stacks.simulator.fake_providers.proxmoxve.power import describe_disks
-from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine.hardware import Disk
 
 BY_SERIAL = 'disk.serial == "data" && !system_disk'
 IN_SLOT_1 = "/pci0000:00/0000:00:05.0/virtio2/host2/target2:0:0/2:0:0:1"

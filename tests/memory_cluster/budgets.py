@@ -1,8 +1,7 @@
 """PodDisruptionBudgets, with the simulator's rules for their status and for evictions."""
 
 from talos_stacks.clients.kubernetes.pods import is_ready
-from talos_stacks.simulator.machine.workloads.disruption import budget_status, rejection_cause
-from talos_stacks.simulator.machine.workloads.operator import condition
+from talos_stacks.simulator.machine.workloads import budget_status, condition, rejection_cause
 
 
 class Budgets:

@@ -9,7 +9,7 @@ from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.configuration import parse_config
-from talos_stacks.simulator.machine.kubernetes.audit import LOG_ON_TALOS
+from talos_stacks.simulator.machine.kubernetes.arguments import LOG_ON_TALOS
 from tests.real.cluster import ENDPOINT
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.project import Result

@@ -21,7 +21,7 @@ from talos_stacks.simulator.fake_providers.scaleway.server import describe_disks
 from talos_stacks.simulator.fake_providers.scaleway.server_types import TYPES, find_type
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.journal import Journal, JournalEvent
-from talos_stacks.simulator.machine import firewall
+from talos_stacks.simulator.machine import wiring
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.networking.external_network import ExternalNetwork, workstation_address
@@ -424,7 +424,7 @@ def is_admitted(run: Run, simulation: Simulation, address: str, source: str, por
     if not (machine and machine.session) or machine.session.settings.complete:
         return True
     source = source or str(workstation_address(read(run.stack, Path(run.settings()["root"]))))
-    return firewall.accepts(machine.session.settings, source, port)
+    return wiring.accepts(machine.session.settings, source, port)
 
 
 async def serve(

@@ -20,8 +20,7 @@ from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.kubernetes.components import ControlPlaneProcesses
 from talos_stacks.simulator.machine.pki import CertificateAuthority, CertKeyPair, client_context
-from talos_stacks.simulator.machine.services.etcd_join import initial_cluster
-from talos_stacks.simulator.machine.services.etcd_membership import Host, MembershipRecorder
+from talos_stacks.simulator.machine.services.etcd_member import Host, MembershipRecorder, initial_cluster
 
 ETCD = "etcd"
 _LOCAL = "127.0.0.1"

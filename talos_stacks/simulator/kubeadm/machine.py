@@ -16,10 +16,9 @@ from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane, St
 from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
 from talos_stacks.simulator.kubeadm.phases import local_proxy
 from talos_stacks.simulator.machine.child import ChildProcess
-from talos_stacks.simulator.machine.environment import Simulation
+from talos_stacks.simulator.machine.environment import PoweredMachine, Simulation
 from talos_stacks.simulator.machine.kubernetes.kubelet import PodlessKubelet
-from talos_stacks.simulator.machine.powered import PoweredMachine
-from talos_stacks.simulator.machine.services.etcd_process import peer_url
+from talos_stacks.simulator.machine.services.etcd_member import peer_url
 
 
 def _new_token() -> str:

@@ -20,12 +20,11 @@ from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.lab.history import is_deployed, named_schematics
 from talos_stacks.simulator.lab.overrides import available_presets, checks_in
 from talos_stacks.simulator.lab.targets import TargetInvariants
-from talos_stacks.simulator.machine import fitting
-from talos_stacks.simulator.machine.block.install_disk import path_expression, selector_expression
-from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine import assumed_hardware
 from talos_stacks.simulator.machine.environment import Simulation
-from talos_stacks.simulator.machine.hardware import ANY_DEVICE, DATA_DISKS, PORTS, Hardware, read_disk
+from talos_stacks.simulator.machine.hardware import ANY_DEVICE, DATA_DISKS, PORTS, Disk, Hardware, read_disk
 from talos_stacks.simulator.machine.machine import SimulatedMachine
+from talos_stacks.simulator.machine.partitions import path_expression, selector_expression
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.run import Run
@@ -47,9 +46,9 @@ def _disks(entries: Sequence[object]) -> list[Disk]:
     """Return a disk for each entry. The first is the install disk."""
     install, *others = map(_selector, entries)
     blank = Disk("/dev/nvme0n1", transport="nvme") if "nvme" in install else Disk()
-    disks = [fitting.fit_disk(install, blank, is_system=True) or blank]
+    disks = [assumed_hardware.fit_disk(install, blank, is_system=True) or blank]
     for selector in others:
-        if disk := fitting.new_disk(selector, disks):
+        if disk := assumed_hardware.new_disk(selector, disks):
             disks.append(disk)
     return disks
 

@@ -11,9 +11,8 @@ Each layer imports only from those below it:
 - ``views``: protocols through which services use each other and observe other machines.
 """
 
-from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.environment import Simulation
-from talos_stacks.simulator.machine.hardware import Hardware, HardwareError
+from talos_stacks.simulator.machine.hardware import Disk, Hardware, HardwareError
 from talos_stacks.simulator.machine.machine import SimulatedMachine
 
 Machine = SimulatedMachine  # a released name

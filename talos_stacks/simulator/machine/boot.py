@@ -1,15 +1,161 @@
-"""The boot sequence of a configured machine: install Talos if necessary, then start the services."""
+"""The boot sequence of a configured machine, and the installer that writes Talos to its disk.
 
+Source: Talos v1.13.9, internal/app/machined/pkg/controllers/cri/image_gc.go.
+"""
+
+from collections import Counter
 from collections.abc import Callable
 
-from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import drain, durations, installation, installer
-from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
+from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
+from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as Status
+from talos_stacks.simulator.journal import Erasure, JournalEvent
+from talos_stacks.simulator.machine import drain, durations, partitions, pulls, releases, system_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import parse_error
-from talos_stacks.simulator.machine.image_gc import ImageCollector
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.hardware import Disk
+from talos_stacks.simulator.machine.partitions import UNATTENDED
+from talos_stacks.simulator.machine.pulls import etcd_image
+from talos_stacks.simulator.machine.sequences import REBOOT
 from talos_stacks.simulator.machine.services import status
-from talos_stacks.simulator.machine.session_ends import REBOOT
+from talos_stacks.simulator.machine.services.status import BOOTING
+from talos_stacks.simulator.machine.system_disk import image_version
+
+Log = Callable[[str], None]
+ENVIRONMENT, IO, INSTALL = 4, 6, 7
+"""Exit codes of the installer versions that distinguish between failures."""
+
+
+async def run(session: BootSession, image: str, log: Log, *, with_lifecycle_service: bool = False) -> int:
+    """Install the version of ``image`` next to the running one, pass the output to ``log``, and return the exit code.
+
+    The installer rejects an upgrade from an unsupported version. The machine keeps running whatever the exit code is.
+    """
+    version = image_version(image, session.hardware.talos_version)
+    session.record(JournalEvent.INSTALLER_STARTED, version=version)
+    arguments = system_disk.grub_arguments(
+        session.settings, session.entry, with_lifecycle_service=with_lifecycle_service
+    )
+    if code := await _install(session, image, version, arguments, log):
+        session.record(JournalEvent.INSTALLER_FAILED, code=code)
+    return code
+
+
+async def _install(session: BootSession, image: str, version: str, grub_arguments: list[str] | None, log: Log) -> int:
+    machine = session.machine
+    log(f"running Talos installer {version}")
+    if not releases.can_upgrade(session.entry.version, version):
+        _log_error(log, f"pre-flight checks failed: host version {session.entry.version} is too far from {version}")
+        return _exit_code(version, ENVIRONMENT)
+    await session.clock.sleep(durations.UPGRADE)
+    if machine.fault("full-disk"):
+        _log_error(log, "error writing the boot assets: no space left on device")
+        return _exit_code(version, IO)
+    if machine.fault("installer-fails"):
+        _log_error(log, "failed to install the boot loader")
+        return _exit_code(version, int(machine.fault_value("installer-fails", "exit")))
+    machine.add_boot_entry(image, version, grub_arguments)
+    log(f"installation of {version} complete")
+    return 0
+
+
+def _log_error(log: Log, error: str) -> None:
+    """Print an error as the installer does: before and after a usage text of about 850 bytes."""
+    flags = "".join(f"      --flag-{number}    what this flag of the installer does\n" for number in range(15))
+    for text in (f"Error: {error}", f"Usage:\n  installer install [flags]\n\nFlags:\n{flags}", error):
+        log(text)
+
+
+def _exit_code(version: str, code: int) -> int:
+    return code if releases.minor(version) >= releases.EXIT_CODES else 1
+
+
+async def install(session: BootSession) -> None:
+    """Install Talos and reboot. The install sequence also reboots after a failure, which drops the configuration."""
+    is_unattended = any(session.settings.kind(partitions.UNATTENDED))
+    await session.enter_stage(BOOTING if is_unattended else "installing")
+    session.record(JournalEvent.INSTALL, image=session.settings.installer)
+    if is_unattended:
+        await _install_unattended(session)
+    elif error := await _run_installer(session, partitions.select(session.settings, session.hardware)):
+        session.record(JournalEvent.INSTALL_FAILED, why=error)
+    session.end(REBOOT)
+
+
+async def _install_unattended(session: BootSession) -> None:
+    """Wait for a disk and retry without a limit (Talos v1.14.0-rc.1, controllers/runtime/unattended_install.go)."""
+    recorded = ""
+    while True:
+        status = Status(phase=Status.PENDING, error="no disk matched the selector")
+        if disk := partitions.select(session.settings, session.hardware):
+            session.install_status = Status(phase=Status.INSTALLING)
+            error = await _run_installer(session, disk)
+            status = Status(phase=Status.FAILED if error else Status.WAITING_FOR_REBOOT, error=error)
+        session.install_status = status
+        if not status.error:
+            return
+        if status.error != recorded:
+            session.record(JournalEvent.INSTALL_FAILED, why=(recorded := status.error))
+        await session.clock.sleep(durations.INSTALL_RETRY)
+
+
+async def _run_installer(session: BootSession, disk: Disk | None) -> str:
+    """Return the error, or an empty string."""
+    machine = session.machine
+    image = session.settings.installer
+    if not disk:
+        await session.clock.sleep(durations.INSTALL)
+        return f"lstat {section(session.settings.machine.get('install')).get('disk')}: no such file or directory"
+    session.kernel_log.write(f'[talos] pulling "{image}"')
+    try:
+        await pulls.pull_with_retries(session, image)
+    except pulls.PullError as error:
+        return str(error)
+    await session.clock.sleep(durations.INSTALL)
+    if disk.readonly or disk.cdrom:
+        return f"open {disk.name}: read-only file system"
+    if machine.fault("full-disk"):
+        return "no space left on device"
+    if used := [path for path in (disk.name, machine.partitions.system_disk) if machine.partitions.on(path)]:
+        machine.record_erasure(Erasure.INSTALLATION, used)
+    machine.partitions.make_system_disk(disk.name)
+    if machine.fault("half-installed"):
+        return "failed to install the boot loader"
+    machine.install(image, session.text)
+    return ""
+
+
+INTERVAL = 900.0
+"""Simulated seconds between two sweeps."""
+GRACE_SWEEPS = 4
+"""Sweeps that an unused image survives. Pulling it again does not restart the count."""
+
+
+class ImageCollector:
+    """Deletes images that have been unused for an hour of this boot, such as an installer that was pulled early."""
+
+    def __init__(self, session: BootContext) -> None:
+        self._session = session
+        self._sweeps = Counter[str]()
+
+    async def run(self) -> None:
+        """Sweep until the session ends."""
+        while True:
+            await self._session.clock.sleep(INTERVAL, at_least=0.1)
+            self.sweep()
+
+    def sweep(self) -> None:
+        """Count one more interval for each unused image, and delete those whose grace period is over."""
+        machine = self._session.machine
+        used = (self._session.settings.image("kubelet"), etcd_image(self._session))
+        unused = [image for namespace, image in sorted(machine.images) if namespace == NS_SYSTEM and image not in used]
+        self._sweeps = Counter({image: self._sweeps[image] + 1 for image in unused})
+        for image in unused:
+            if self._sweeps[image] > GRACE_SWEEPS:
+                del self._sweeps[image]
+                machine.images.remove((NS_SYSTEM, image))
+                machine.record(JournalEvent.IMAGE_DELETED, image=image)
 
 
 async def boot(session: BootSession) -> None:
@@ -20,7 +166,7 @@ async def boot(session: BootSession) -> None:
         disk.staged = ""
         return await _install_staged(session, image)
     if not session.found_installation:
-        return await installation.install(session)
+        return await install(session)
     await session.enter_stage(status.BOOTING)
     if error := parse_error(session.text or "", session.entry.version):
         return await session.fail_sequence(f"the configuration on the disk cannot be read: {error}")
@@ -40,7 +186,7 @@ async def boot(session: BootSession) -> None:
 
 async def _install_staged(session: BootSession, image: str) -> None:
     await session.enter_stage("installing")
-    if code := await installer.run(session, image, lambda _: None):
+    if code := await run(session, image, lambda _: None):
         return await session.fail_sequence(f"the installer of the staged upgrade ended with exit code {code}")
     return session.end(REBOOT)
 

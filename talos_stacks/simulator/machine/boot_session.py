@@ -1,4 +1,11 @@
-"""One boot of a machine: everything in its memory, from the first service to the reboot."""
+"""One boot of a machine: everything in its memory, from the first service to the reboot.
+
+Source: loadFromPlatform in controllers/config/acquire.go, and Configuration in platform/scaleway/scaleway.go and
+platform/nocloud/nocloud.go, in Talos v1.10.0 to v1.14.0-rc.1.
+
+Source: RollbackToConfigAfter in v1alpha1_runtime.go, which is the same from Talos 1.10 to 1.14. A second trial reverts
+to the first one's configuration. A reboot ends a trial, because the configuration is not on the disk.
+"""
 
 import asyncio
 import contextlib
@@ -12,43 +19,92 @@ from grpclib.const import Handler
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
 from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec, UnattendedInstallStatusSpec
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine import durations, kernel, sequences
-from talos_stacks.simulator.machine.apid.port import ApiPort
-from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
-from talos_stacks.simulator.machine.configuration import ConfigRejectedError, parse_config
+from talos_stacks.simulator.machine import durations, sequences, system_disk
+from talos_stacks.simulator.machine.apid import ApiPort
+from talos_stacks.simulator.machine.configuration import ConfigRejectedError, parse_config, validate_config
+from talos_stacks.simulator.machine.context import BootContext, ControllerLog, KernelLog, Routing
 from talos_stacks.simulator.machine.controllers.extra_manifests import ExtraManifests
-from talos_stacks.simulator.machine.controllers.kubelet_service import KubeletService
-from talos_stacks.simulator.machine.controllers.log import ControllerLog, KernelLog
-from talos_stacks.simulator.machine.controllers.node_apply import apply_node, node_spec
+from talos_stacks.simulator.machine.controllers.kubelet import KubeletService, StaticPods, UserPods
 from talos_stacks.simulator.machine.controllers.service_accounts import ServiceAccounts
-from talos_stacks.simulator.machine.controllers.static_pods import StaticPods
-from talos_stacks.simulator.machine.controllers.user_pods import UserPods
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.invariants import KUBELET_LOCKED_OUT
-from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 from talos_stacks.simulator.machine.kubernetes.cloud_controller import CloudController
 from talos_stacks.simulator.machine.kubernetes.control_plane import ControlPlane
 from talos_stacks.simulator.machine.kubernetes.host import TalosHost
 from talos_stacks.simulator.machine.kubernetes.kubelet import PodlessKubelet
+from talos_stacks.simulator.machine.links import KernelNetwork
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.pki import issued_by
-from talos_stacks.simulator.machine.pods import Container
-from talos_stacks.simulator.machine.reports import Reports
 from talos_stacks.simulator.machine.resources.base import Versions
 from talos_stacks.simulator.machine.resources.kubernetes import RENDERED_PODS, versions
 from talos_stacks.simulator.machine.resources.machine import MACHINE_CONFIGS
-from talos_stacks.simulator.machine.routing import Routing
+from talos_stacks.simulator.machine.sequences import POWER_CYCLE, SHUTDOWN
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.services.etcd import Etcd
-from talos_stacks.simulator.machine.services.kubelet import Kubelet
+from talos_stacks.simulator.machine.services.kubelet import Kubelet, apply_node, node_spec
 from talos_stacks.simulator.machine.services.vip import VipElection
-from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, SHUTDOWN
 from talos_stacks.simulator.machine.settings import Settings
-from talos_stacks.simulator.machine.try_mode import TryMode
-from talos_stacks.simulator.machine.user_data import load_user_data
-from talos_stacks.simulator.machine.views import NodeView
+from talos_stacks.simulator.machine.views import Container, NodeView, Reports
+from talos_stacks.simulator.machine.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.wiring import primary_address
+
+
+def load_user_data(hardware: Hardware, version: str) -> Settings:
+    """Return the partial config, which may be empty. Raises ConfigRejectedError if Talos would retry forever."""
+    text = hardware.user_data
+    if text is None or (hardware.platform == "scaleway" and not text):
+        return Settings(())
+    if hardware.platform == "nocloud" and text.partition("\n")[0].strip() == "#cloud-config":
+        return Settings(())
+    settings, _ = validate_config(text, version, "cloud")
+    if not settings.documents:
+        raise ConfigRejectedError("config not found")
+    if settings.complete:
+        raise ConfigRejectedError("the lab does not simulate a complete config in user data")
+    return settings
+
+
+_SHORTEST_OUTAGE = 12.0  # real seconds, in which a client can notice that the machine is lost
+_POLL = 0.1  # real seconds
+
+
+class TryMode:
+    """The try mode timer of one boot session."""
+
+    def __init__(
+        self, session: BootContext, configure: Callable[[str, Settings], None], is_lost: Callable[[], bool]
+    ) -> None:
+        """``configure`` applies a configuration, given as text and parsed."""
+        self._is_lost = is_lost
+        self._session = session
+        self._configure = configure
+        self._timer: asyncio.Task[None] | None = None
+
+    def start(self, seconds: float) -> None:
+        """Revert to the current configuration after ``seconds``.
+
+        They are real seconds, because the client plans with them. Only a lost machine, whose configuration nobody can
+        confirm, follows the simulated clock.
+        """
+        self.cancel()
+        self._timer = self._session.spawn(self._revert_after(seconds, self._session.text, self._session.settings))
+
+    def cancel(self) -> None:
+        """Stop the timer, so that the tried configuration stays in effect."""
+        if self._timer:
+            self._timer.cancel()
+
+    async def _revert_after(self, seconds: float, text: str | None, settings: Settings) -> None:
+        now = asyncio.get_running_loop().time
+        end = now() + seconds
+        await self._session.clock.sleep(seconds, at_least=min(seconds, _SHORTEST_OUTAGE))
+        while now() < end and not self._is_lost():
+            await asyncio.sleep(_POLL)
+        self._session.record(JournalEvent.CONFIGURATION_TAKEN_BACK)
+        if text is not None:
+            self._configure(text, settings)
+
 
 MachineStage = MachineStatusEvent.MachineStage
 
@@ -318,7 +374,7 @@ class BootSession:
 
     def _reconcile(self) -> None:
         self.volumes.reconcile()
-        self.is_kexec_disabled |= kernel.is_kexec_disabled(self.settings, self.entry)
+        self.is_kexec_disabled |= system_disk.is_kexec_disabled(self.settings, self.entry)
         self.links = KernelNetwork(self.settings.documents, self.hardware.ports, self.links.items()).links
         self.user_pods.reconcile()
         for kind in (MACHINE_CONFIGS, RENDERED_PODS):  # the order matters: clients compare their timestamps

@@ -11,10 +11,9 @@ from typing import Any
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.context import BootContext, has_route
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
-from talos_stacks.simulator.machine.routing import has_route
 
 _CORDONED_ANNOTATION = "talos.dev/cordoned"
 _MIRROR = "kubernetes.io/config.mirror"

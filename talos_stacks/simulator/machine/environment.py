@@ -1,23 +1,75 @@
-"""The environment that all machines of a lab share: clock, journal, faults and the list of machines."""
+"""What all machines of a lab share, such as the clock, the journal and the discovery service, and their base class."""
 
 import asyncio
+import ipaddress
 import shutil
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any, Unpack
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
 from talos_stacks.simulator.image_factory.images import Registry
-from talos_stacks.simulator.journal import Journal
-from talos_stacks.simulator.machine.detached_volume import DetachedVolume
-from talos_stacks.simulator.machine.discovery import Discovery
+from talos_stacks.simulator.journal import Details, Journal, JournalEvent
 from talos_stacks.simulator.machine.invariants import Invariants
-from talos_stacks.simulator.machine.reports import Reports
+from talos_stacks.simulator.machine.partitions import Partition
 from talos_stacks.simulator.machine.storage import ReplicatedStorage
-from talos_stacks.simulator.machine.views import MachineView, NodeView
-from talos_stacks.simulator.machine.workloads.daemon_set import DaemonSetRollout
+from talos_stacks.simulator.machine.views import MachineView, NodeView, Reports
+from talos_stacks.simulator.machine.workloads import DaemonSetRollout
+
+_TTL = 1800.0  # simulated seconds for which a machine stays listed after its last update
+
+
+@dataclass(frozen=True)
+class Affiliate:
+    """The last update from a machine. ``updated`` is its time in simulated seconds."""
+
+    uuid: str
+    hostname: str
+    address: ipaddress.IPv4Address | ipaddress.IPv6Address
+    role: str
+    version: str
+    updated: float
+
+
+class Discovery:
+    """The affiliates of each cluster. Only a reset removes one before its TTL expires."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._affiliates: dict[tuple[str, str], Affiliate] = {}
+
+    def refresh(self, node: NodeView) -> None:
+        """Store an update from a running machine."""
+        hardware, settings = node.hardware, node.settings
+        self._affiliates[(settings.cluster_key, hardware.uuid)] = Affiliate(
+            hardware.uuid,
+            node.hostname,
+            ipaddress.ip_address(node.address),
+            settings.role,
+            node.entry.version,
+            self._clock.now(),
+        )
+
+    def remove(self, uuid: str) -> None:
+        """Remove a machine that is leaving its cluster."""
+        self._affiliates = {key: affiliate for key, affiliate in self._affiliates.items() if affiliate.uuid != uuid}
+
+    def members(self, cluster: str) -> Iterator[Affiliate]:
+        """Yield the affiliates of a cluster that have not expired."""
+        for (key, _), affiliate in sorted(self._affiliates.items()):
+            if key == cluster and self._clock.now() - affiliate.updated < _TTL:
+                yield affiliate
+
+
+@dataclass(frozen=True)
+class DetachedVolume:
+    """Its partitions, and the ID of the etcd member whose data is on one of them, or 0."""
+
+    partitions: Sequence[Partition]
+    member: int = 0
 
 
 @dataclass
@@ -115,3 +167,45 @@ class Simulation:
             machine.on_fault_change(fault, on)
         if fault == "detached-replica":
             self.storage.set_detached_replica(name, on)
+
+
+class PoweredMachine:
+    """A machine with a task that runs while the power is on. ``name`` is its name in the lab."""
+
+    def __init__(self, name: str, simulation: Simulation) -> None:
+        self.name, self.simulation = name, simulation
+        self.stage = "off"
+        self._task: asyncio.Task[None] | None = None
+
+    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
+        """Write an event of this machine to the journal."""
+        self.simulation.journal.record(event, self.name, **fields)
+
+    def fault(self, name: str) -> bool:
+        """Return whether a fault is active on this machine."""
+        return self.simulation.faults.is_active(self.name, name)
+
+    def fault_value(self, name: str, argument: str) -> float:
+        """Return an argument of a fault, or 0 if the fault is not active."""
+        return self.simulation.faults.value(self.name, name, argument)
+
+    async def power_off(self) -> None:
+        """Cut the power. Memory is lost, and the disk is kept."""
+        if self._task:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+            self._task = None
+            self.record(JournalEvent.POWER_OFF)
+        self.stage = "off"
+
+    def _start_task(self, stage: str, work: Coroutine[Any, Any, None]) -> None:
+        self.stage = stage
+        self.record(JournalEvent.POWER_ON)
+        self._task = asyncio.get_running_loop().create_task(work)
+        self._task.add_done_callback(self._on_task_done)
+
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()):
+            self.stage = "broken by a fault in the lab"
+            self.record(JournalEvent.DEFECT, what=f"{type(error).__name__}: {error}")
+            asyncio.get_running_loop().call_exception_handler({"message": "machine life", "exception": error})

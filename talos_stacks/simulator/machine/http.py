@@ -270,3 +270,20 @@ def _subject(certificate: Mapping[str, Any] | None) -> dict[str, list[str]]:
         for key, value in part:
             names.setdefault(key, []).append(value)
     return names
+
+
+_REASONS = {
+    400: "BadRequest",
+    401: "Unauthorized",
+    403: "Forbidden",
+    404: "NotFound",
+    405: "MethodNotAllowed",
+    409: "AlreadyExists",
+    429: "TooManyRequests",
+}
+
+
+def failure(code: int, message: str, **fields: object) -> Response:
+    """Return a response with a Status."""
+    body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "code": code}
+    return Response.of({**body, "reason": _REASONS.get(code, "InternalError"), **fields}, code)

@@ -9,19 +9,42 @@ from functools import partial
 from typing import Any
 
 from talos_stacks.simulator.journal import Erasure, JournalEvent
-from talos_stacks.simulator.machine import boot, durations, kernel
+from talos_stacks.simulator.machine import boot, durations, system_disk
 from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
 from talos_stacks.simulator.machine.boot_session import BootSession
-from talos_stacks.simulator.machine.describe import describe
-from talos_stacks.simulator.machine.detached_volume import DetachedVolume
-from talos_stacks.simulator.machine.devices import Disk, free_disk_name
-from talos_stacks.simulator.machine.environment import Simulation
-from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.environment import DetachedVolume, Simulation
+from talos_stacks.simulator.machine.hardware import Disk, Hardware, free_disk_name
 from talos_stacks.simulator.machine.machine_state import MachineState
-from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
+from talos_stacks.simulator.machine.sequences import POWER_CYCLE, REBOOT, SHUTDOWN
+from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry
 from talos_stacks.simulator.networking.namespace import without_route
+
+
+def describe(machine: MachineState, session: BootSession | None) -> dict[str, Any]:
+    """Return the status as plain data without secrets. ``session`` is None while Talos is not running."""
+    entry = session.entry if session else machine.next_entry
+    settings = session.settings if session else Settings(())
+    etcd = session.etcd if session else None
+    return {
+        "uuid": machine.hardware.uuid,
+        "name": machine.name,
+        "address": session.address if session else machine.hardware.address,
+        "mac": machine.hardware.mac,
+        "platform": machine.hardware.platform,
+        "stage": session.stage if session else machine.stage,
+        "role": settings.role if settings.complete else "",
+        "hostname": session.hostname if session else "",
+        "cluster": settings.cluster_name if settings.complete else "",
+        "installed": machine.disk.installed,
+        "talos": entry.version,
+        "schematic": entry.schematic,
+        "etcd": {"state": etcd.state, "healthy": etcd.healthy, "member": f"{machine.member:016x}"} if etcd else None,
+        "joined": bool(session and session.kubelet.joined),
+        "vips": [vip.ip for vip in session.vips if vip.held] if session else [],
+        "faults": machine.simulation.faults.active(machine.name),
+    }
 
 
 class SimulatedMachine(MachineState):
@@ -126,7 +149,9 @@ class SimulatedMachine(MachineState):
             if not (self.booted_cd or self.disk.installed or self.hardware.boot_media):
                 self.stage = "nothing to boot from"
                 return self.record(JournalEvent.NOTHING_TO_BOOT)
-            halts = kernel.HALT_IF_INSTALLED in self.booted_cd.cmdline if self.booted_cd else not self.disk.installed
+            halts = (
+                system_disk.HALT_IF_INSTALLED in self.booted_cd.cmdline if self.booted_cd else not self.disk.installed
+            )
             if halts and self.partitions.system_disk:
                 await self._halt()
             outcome = await self._run_session()

@@ -6,13 +6,11 @@ from pathlib import Path
 
 from talos_stacks.simulator.image_factory.images import kernel_arguments_in
 from talos_stacks.simulator.journal import Details, Erasure, JournalEvent
-from talos_stacks.simulator.machine import kernel
-from talos_stacks.simulator.machine.block.partitions import Partitions
-from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
+from talos_stacks.simulator.machine import system_disk
 from talos_stacks.simulator.machine.configuration import parse_config
-from talos_stacks.simulator.machine.environment import Simulation
+from talos_stacks.simulator.machine.environment import PoweredMachine, Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
-from talos_stacks.simulator.machine.powered import PoweredMachine
+from talos_stacks.simulator.machine.partitions import SYSTEM_VOLUMES, Partitions
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry, SystemDisk, image_schematic, image_version
 from talos_stacks.simulator.machine.wiring import Wiring
@@ -62,7 +60,7 @@ class MachineState(PoweredMachine):
 
     def _image_cmdline(self, schematic: str, *, is_iso: bool = False) -> tuple[str, ...]:
         arguments = kernel_arguments_in(self.simulation.registry.schematics.get(schematic, ""))
-        return kernel.command_line(self.hardware, arguments, is_iso=is_iso)
+        return system_disk.command_line(self.hardware, arguments, is_iso=is_iso)
 
     def track_config(self, settings: Settings) -> None:
         """Remember the configuration's cluster and role, and have the journal redact its secrets."""
@@ -77,16 +75,16 @@ class MachineState(PoweredMachine):
     def install(self, image: str, text: str | None) -> None:
         """Write Talos and the configuration to an empty disk."""
         self.disk.configuration = text
-        arguments = kernel.grub_arguments(parse_config(text or ""), self.next_entry, with_lifecycle_service=False)
+        arguments = system_disk.grub_arguments(parse_config(text or ""), self.next_entry, with_lifecycle_service=False)
         self.add_boot_entry(image, image_version(image, self.hardware.talos_version), arguments)
 
     def add_boot_entry(self, image: str, version: str, grub_arguments: list[str] | None = None) -> None:
         """Write a Talos version to the disk, for the next boot."""
         running = self.disk.default
-        if grub_arguments is None or self.hardware.uefi or kernel.is_secure_boot(image):
+        if grub_arguments is None or self.hardware.uefi or system_disk.is_secure_boot(image):
             cmdline = self._image_cmdline(image_schematic(image))
         else:
-            cmdline = kernel.command_line(self.hardware, grub_arguments)
+            cmdline = system_disk.command_line(self.hardware, grub_arguments)
         self.disk.write(image, version, image_schematic(image), cmdline)
         self.record(JournalEvent.INSTALLED, image=image, version=version, beside=running.version if running else "")
 

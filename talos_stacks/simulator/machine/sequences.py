@@ -10,7 +10,13 @@ from talos_stacks.clients.talos.gen import common_pb2
 from talos_stacks.clients.talos.gen.machine_pb2 import Event, SequenceEvent
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.session_ends import REBOOT, SHUTDOWN
+
+REBOOT = "reboot"
+"""A reboot with kexec, where that is possible."""
+POWER_CYCLE = "powercycle"
+"""A reboot through the firmware."""
+SHUTDOWN = "shutdown"
+
 
 BOOT, RESET, UPGRADE, STAGE_UPGRADE = "boot", "reset", "upgrade", "stageUpgrade"
 _PREEMPTED_BY: Mapping[str, tuple[str, ...]] = {

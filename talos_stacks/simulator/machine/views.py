@@ -1,15 +1,100 @@
-"""Protocols through which the services of a machine use each other and observe other machines."""
+"""Protocols and values through which the services of a machine use each other and observe other machines."""
 
-from collections.abc import Mapping, Sequence
+import secrets
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from typing import Any, Protocol
 
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest
 from talos_stacks.simulator.machine.documents import Document
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from talos_stacks.simulator.machine.hardware import Hardware
-from talos_stacks.simulator.machine.pods import Container, Pod
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry
+
+
+@dataclass(frozen=True)
+class Pod:
+    """A static pod as Talos renders it. ``flags`` are the ``extraArgs``, and ``versions`` are the annotations."""
+
+    name: str
+    image: str
+    flags: tuple[tuple[str, str], ...]
+    versions: Mapping[str, str]
+
+    @property
+    def manifest(self) -> dict[str, Any]:
+        """The Pod object, with the fixed labels of k8stemplates/apiserver.go in Talos v1.14.0-rc.1."""
+        labels = {
+            "tier": "control-plane",
+            "k8s-app": self.name,
+            "component": self.name,
+            "app.kubernetes.io/name": self.name,
+            "app.kubernetes.io/component": "control-plane",
+            "app.kubernetes.io/managed-by": "Talos",
+        }
+        command = [f"/usr/local/bin/{self.name}", *(f"--{name}={value}" for name, value in self.flags)]
+        return {
+            "metadata": {"name": self.name, "labels": labels, "annotations": dict(self.versions)},
+            "spec": {"containers": [{"name": self.name, "image": self.image, "command": command}]},
+        }
+
+
+@dataclass
+class Container:
+    """One run of a pod's container. ``log`` returns its output."""
+
+    pod: Pod
+    running: bool = True
+    ready: bool = False
+    log: Callable[[], str] = str
+    id: str = field(default_factory=lambda: secrets.token_hex(32))
+    started: float = field(default_factory=time.time)
+
+    @property
+    def pod_status(self) -> dict[str, Any]:
+        """The status of its pod, as the kubelet reports it."""
+        since, ready = f"{datetime.fromtimestamp(self.started, UTC):%Y-%m-%dT%H:%M:%SZ}", self.running and self.ready
+        container_status = {
+            "name": self.pod.name,
+            "image": self.pod.image,
+            "imageID": "",
+            "containerID": f"containerd://{self.id}",
+            "ready": ready,
+            "restartCount": 0,
+            "state": {"running": {"startedAt": since}} if self.running else {"waiting": {"reason": "CrashLoopBackOff"}},
+        }
+        conditions = [{"type": "Ready", "status": str(ready)}]
+        return {
+            "phase": "Running",
+            "startTime": since,
+            "conditions": conditions,
+            "containerStatuses": [container_status],
+        }
+
+
+@dataclass(frozen=True)
+class Reports:
+    """The last reports that etcd has stored before an alarm. Otherwise the lab derives them from the machines.
+
+    Attributes:
+        reporting: The names of the Nodes whose kubelet was reporting.
+        api_servers: The endpoints of the Service ``kubernetes``.
+        mirror_pods: The mirror pods of each control plane component.
+    """
+
+    reporting: frozenset[str]
+    api_servers: Sequence[str]
+    mirror_pods: Mapping[str, Sequence[dict[str, Any]]]
+
+    def start_time(self, app: str, hostname: str) -> str:
+        """Return the start time of a node's mirror pod, or "" if it has none."""
+        for pod in self.mirror_pods.get(app, ()):
+            if pod["spec"]["nodeName"] == hostname:
+                return str(pod["status"]["startTime"])
+        return ""
 
 
 class EtcdView(Protocol):

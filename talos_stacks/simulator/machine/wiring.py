@@ -1,4 +1,6 @@
-"""Decide whether the operator and other machines still reach a machine after its network configuration has changed.
+"""Decide whether the operator and other machines reach a machine, given its network configuration and firewall.
+
+Source: buildIngressChain in Talos v1.13.9, internal/app/machined/pkg/controllers/network/nftables_chain_config.go.
 
 Nothing describes a site's switches and routers, or where its operator is. The lab therefore learns them from the last
 configuration that worked: its VLAN carries the machine's subnet, its gateways route, and its firewall admits the
@@ -10,11 +12,54 @@ from functools import cached_property
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_interface, ip_network
 
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.simulator.machine import firewall, links
-from talos_stacks.simulator.machine.documents import bare_address
+from talos_stacks.simulator.machine import links
+from talos_stacks.simulator.machine.documents import Document, bare_address, section
 from talos_stacks.simulator.machine.hardware import Hardware
-from talos_stacks.simulator.machine.kernel_network import KernelNetwork
+from talos_stacks.simulator.machine.links import KernelNetwork
 from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.views import NodeView
+
+
+def can_connect(source: NodeView, target: NodeView, port: int) -> bool:
+    """Return whether the target's firewall accepts the source. The loopback and KubeSpan links are trusted."""
+    if source is target or (_has_kubespan(source.settings) and _has_kubespan(target.settings)):
+        return True
+    return accepts(target.settings, source.address, port)
+
+
+def accepts(settings: Settings, address: str, port: int) -> bool:
+    """Return whether a configuration's firewall accepts a connection from an address."""
+    matches = (
+        _lists(rule, "subnet", address) and not _lists(rule, "except", address) for rule in _rules(settings, port)
+    )
+    blocks = any(action.get("ingress") == "block" for action in settings.kind("NetworkDefaultActionConfig"))
+    return any(matches) if blocks else all(matches)
+
+
+def subnets(settings: Settings, port: int) -> list[IPv4Network | IPv6Network]:
+    """Return the subnets that the rules for a port name."""
+    entries = (entry for rule in _rules(settings, port) for entry in rule.get("ingress") or ())
+    return [ip_network(entry["subnet"], strict=False) for entry in entries if entry.get("subnet")]
+
+
+def _rules(settings: Settings, port: int) -> Iterator[Document]:
+    return (rule for rule in settings.kind("NetworkRuleConfig") if _covers(rule, port))
+
+
+def _covers(rule: Document, port: int) -> bool:
+    selector = section(rule.get("portSelector"))
+    ranges = (str(ports).split("-") for ports in selector.get("ports") or ())
+    return selector.get("protocol") == "tcp" and any(int(ends[0]) <= port <= int(ends[-1]) for ends in ranges)
+
+
+def _lists(rule: Document, key: str, address: str) -> bool:
+    networks = (entry[key] for entry in rule.get("ingress") or () if entry.get(key))
+    return any(ip_address(address) in ip_network(network, strict=False) for network in networks)
+
+
+def _has_kubespan(settings: Settings) -> bool:
+    return bool(section(section(settings.machine.get("network")).get("kubespan")).get("enabled"))
+
 
 _REMOTE = {4: "198.51.100.200", 6: "2001:db8:ffff::200"}
 """The address of an operator whom no firewall rule locates."""
@@ -161,7 +206,7 @@ class Wiring:
     @cached_property
     def _sources(self) -> list[str]:
         """An address of each network outside the machine's subnet that a rule for the Talos API names."""
-        subnet, named = self._subnet, firewall.subnets(self._settings, TALOS_API_PORT)
+        subnet, named = self._subnet, subnets(self._settings, TALOS_API_PORT)
         return [str(net[-1]) for net in named if net.version == subnet.version and net[-1] not in subnet]
 
     @cached_property
@@ -169,7 +214,7 @@ class Wiring:
         return next(own for _, own in self._kernel.addresses(str(self._address)) if own.ip == self._address).network
 
     def _admitted(self, addresses: list[str]) -> list[str]:
-        return [address for address in addresses if firewall.accepts(self._settings, address, TALOS_API_PORT)]
+        return [address for address in addresses if accepts(self._settings, address, TALOS_API_PORT)]
 
 
 def _describe(vlans: set[int]) -> str:

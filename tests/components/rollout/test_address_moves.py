@@ -11,8 +11,8 @@ from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machinery import generate_configuration
-from talos_stacks.simulator.machine.firewall import can_connect
-from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url
+from talos_stacks.simulator.machine.services.etcd_member import EtcdProcess, peer_url
+from talos_stacks.simulator.machine.wiring import can_connect
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.checkout import ROOT
 from tests.cli.machines import member
@@ -186,7 +186,7 @@ async def test_interrupted_move_resumes_with_one_reboot(site, step):
 
 
 async def test_address_that_does_not_answer_is_reverted(site, monkeypatch):
-    monkeypatch.setattr("talos_stacks.simulator.machine.try_mode._SHORTEST_OUTAGE", 2)
+    monkeypatch.setattr("talos_stacks.simulator.machine.boot_session._SHORTEST_OUTAGE", 2)
     await site.deploy(cp1=11)
     site.cluster["network"]["gateway"] = site.address(99)
     with pytest.raises(OperationError, match=r"was not kept: no new connection .* Talos has reverted"):

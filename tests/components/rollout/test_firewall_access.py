@@ -11,8 +11,8 @@ from talos_stacks.components.rollout.registry import NodeRegistry
 
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.wiring import can_connect
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology
 from tests.simulator.machine.lab import Mode, etcd, running, until

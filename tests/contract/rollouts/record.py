@@ -9,8 +9,8 @@ import tempfile
 from pathlib import Path
 from unittest.mock import patch
 
-from talos_stacks.simulator.machine.api.kubeconfig import admin_kubeconfig
-from talos_stacks.simulator.machine.kubernetes.api_clients import ApiClients
+from talos_stacks.simulator.machine.api.lifecycle import admin_kubeconfig
+from talos_stacks.simulator.machine.kubernetes.kubelet import ApiClients
 from tests.contract.rollouts import RECORDING
 from tests.contract.rollouts.scenarios import BROKEN, HEALTHY, OLD, WITH_DEAD_NODE
 from tests.simulator.machine.lab import etcd, running, until

@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.node import growth
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.simulator.machine.devices import GIB, Disk
+from talos_stacks.simulator.machine.hardware import GIB, Disk
 from tests.components.rollout.support import lab_topology
 from tests.documents import document
 from tests.simulator.machine.devices import configure, restart, volume_status

@@ -26,7 +26,7 @@ from talos_stacks.lifecycle.servers.steps import Answer, BootStep
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine.hardware import Disk
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.topology import load
 from tests.advice.following import own_command

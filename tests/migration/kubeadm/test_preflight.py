@@ -24,7 +24,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     preflight,
     remediation_files,
 )
-from talos_stacks.simulator.machine.pods import Pod
+from talos_stacks.simulator.machine.views import Pod
 from talos_stacks.topology import load as load_topology
 from tests.migration.kubeadm.clusters import arguments, configuration, converted
 from tests.migration.kubeadm.encrypted import encryption_file, parse_entries

@@ -8,7 +8,7 @@ import yaml
 from cryptography import x509
 
 from talos_stacks.machinery.pki import generate_talos_ca
-from talos_stacks.simulator.machine.controllers.account_talosconfig import is_current, issue
+from talos_stacks.simulator.machine.controllers.service_accounts import is_current, issue
 from talos_stacks.simulator.machine.pki import CertificateAuthority
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

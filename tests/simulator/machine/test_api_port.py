@@ -4,7 +4,7 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any, cast
 
-from talos_stacks.simulator.machine.apid.port import ApiPort
+from talos_stacks.simulator.machine.apid import ApiPort
 
 
 async def test_port_closes_only_after_in_flight_calls_finish() -> None:

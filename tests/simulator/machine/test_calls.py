@@ -9,7 +9,7 @@ from grpclib.exceptions import StreamTerminatedError
 from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest, ListRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import TimeStatusSpec
-from talos_stacks.simulator.machine.apid.roles import can_call
+from talos_stacks.simulator.machine.apid import can_call
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import start_machine
 

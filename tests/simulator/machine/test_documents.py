@@ -5,11 +5,11 @@ import json
 import pytest
 import pytest_asyncio
 
-from talos_stacks.simulator.machine import kernel
+from talos_stacks.simulator.machine import system_disk
 from talos_stacks.simulator.machine.configuration import parse_config
-from talos_stacks.simulator.machine.controllers.node_apply import CONTROL_PLANE, node_spec
-from talos_stacks.simulator.machine.kubernetes import arguments, audit
-from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
+from talos_stacks.simulator.machine.kubernetes import arguments
+from talos_stacks.simulator.machine.kubernetes.arguments import ComponentFiles
+from talos_stacks.simulator.machine.services.kubelet import CONTROL_PLANE, node_spec
 from tests.documents import document
 from tests.simulator.machine.lab import until
 from tests.simulator.machine.patches import NO_CNI, deletion, joined
@@ -232,7 +232,7 @@ READINGS = {
     "audit policy": (
         field("cluster.apiServer.auditPolicy.rules", [{"level": "None"}]),
         document("KubeAuditPolicyConfig", configuration={"rules": [{"level": "None"}]}),
-        lambda session: audit.custom_policy(session.settings).get("rules"),
+        lambda session: arguments.custom_policy(session.settings).get("rules"),
     ),
     "no CNI": (field("cluster.network.cni.name", "none"), NO_CNI, lambda session: session.settings.cni),
     "no KubePrism": (
@@ -258,7 +258,7 @@ READINGS = {
     "sysctl beside another": (
         field("machine.sysctls", {**NO_KEXEC, "vm.swappiness": "1"}),
         joined(field("machine.sysctls", NO_KEXEC), document("SysctlConfig", params={"vm.swappiness": "1"})),
-        lambda session: kernel.is_kexec_disabled(session.settings, session.entry),
+        lambda session: system_disk.is_kexec_disabled(session.settings, session.entry),
     ),
 }
 """The patch with fields, that with documents, and what the machine makes of the setting."""

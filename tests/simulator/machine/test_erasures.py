@@ -4,7 +4,7 @@ import pytest
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
 from talos_stacks.clients.talos.gen.storage_pb2 import BlockDeviceWipeRequest
-from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine.hardware import Disk
 from tests.simulator.machine.devices import configure, restart, volume, volume_status
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import labels, start_machine

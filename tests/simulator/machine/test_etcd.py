@@ -14,7 +14,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     UpgradeRequest,
 )
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
-from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess
+from talos_stacks.simulator.machine.services.etcd_member import EtcdProcess
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import CONTROL_PLANES, NEXT, all_healthy, healthy_again, labels, members, state
 from tests.versions import NEXT_TALOS_PATCH

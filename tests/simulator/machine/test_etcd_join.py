@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError, Member
-from talos_stacks.simulator.machine.services.etcd_join import initial_cluster, join
+from talos_stacks.simulator.machine.services.etcd_member import initial_cluster, join
 
 URL = "https://10.0.0.31:2380"
 

@@ -7,8 +7,8 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI, NS_SYSTEM
 from talos_stacks.clients.talos.gen.machine_pb2 import ImagePullRequest
-from talos_stacks.simulator.machine import image_gc, pulls
-from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
+from talos_stacks.simulator.machine import boot, pulls
+from talos_stacks.simulator.machine.boot import GRACE_SWEEPS, ImageCollector
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import NEXT, pull, request_of, start_machine_with_version
 from tests.versions import TALOS
@@ -48,7 +48,7 @@ async def test_unreachable_registry_is_retried_only_before_1_14(
 
 
 async def test_pulling_again_does_not_extend_gc_grace_period(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(image_gc, "INTERVAL", 1e9)  # only this test sweeps
+    monkeypatch.setattr(boot, "INTERVAL", 1e9)  # only this test sweeps
     machine = await start_machine_with_version(lab, TALOS)
     assert machine.session
     kubelet, pod_image = machine.session.settings.machine["kubelet"]["image"], "registry.k8s.io/pause:3.10"
@@ -66,7 +66,7 @@ async def test_pulling_again_does_not_extend_gc_grace_period(lab: Lab, monkeypat
 
 
 async def test_running_machine_deletes_unused_images(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(image_gc, "INTERVAL", 1.0)
+    monkeypatch.setattr(boot, "INTERVAL", 1.0)
     machine = await start_machine_with_version(lab, TALOS)
     await pull(lab, machine, NEXT)
     await until(lambda: lab.events("image-deleted"), "the deletion")

@@ -3,9 +3,8 @@
 import pytest
 import yaml
 
-from talos_stacks.simulator.machine.devices import Port
-from talos_stacks.simulator.machine.kernel_network import KernelNetwork
-from talos_stacks.simulator.machine.links import addresses, vips
+from talos_stacks.simulator.machine.hardware import Port
+from talos_stacks.simulator.machine.links import KernelNetwork, addresses, vips
 from tests.simulator.machine.devices import configure, get
 from tests.simulator.machine.lab import Lab
 from tests.simulator.machine.support import LEGACY, both_formats

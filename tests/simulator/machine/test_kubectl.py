@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machinery.pki import CLIENT_AUTH
-from talos_stacks.simulator.machine.api.kubeconfig import admin_kubeconfig
+from talos_stacks.simulator.machine.api.lifecycle import admin_kubeconfig
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.machine.storage import StorageLayout

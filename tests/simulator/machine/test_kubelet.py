@@ -6,9 +6,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.machinery.pki import CLIENT_AUTH
-from talos_stacks.simulator.machine.controllers.node_apply import node_patch
 from talos_stacks.simulator.machine.pki import issued_by, new_ca
-from talos_stacks.simulator.machine.services.kubelet import node, node_ips
+from talos_stacks.simulator.machine.services.kubelet import node, node_ips, node_patch
 from talos_stacks.simulator.machine.settings import Settings
 
 ADDRESSES = ("10.5.0.11", "fd00:5::11", "10.20.0.11", "fd00:5::5")

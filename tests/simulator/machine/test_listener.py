@@ -10,8 +10,8 @@ from grpclib.protocol import H2Protocol
 from talos_stacks.clients.talos import tls
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery.pki import SERVER_AUTH
-from talos_stacks.simulator.machine.apid import listener
-from talos_stacks.simulator.machine.apid.listener import Listener
+from talos_stacks.simulator.machine import apid
+from talos_stacks.simulator.machine.apid import Listener
 from talos_stacks.simulator.machine.pki import CertKeyPair, new_ca, server_context
 
 
@@ -21,13 +21,13 @@ def certificate(address: str) -> CertKeyPair:
 
 async def test_close_aborts_connection_in_tls_handshake(monkeypatch: pytest.MonkeyPatch) -> None:
     accepted = asyncio.Event()
-    factory = listener._Server._protocol_factory
+    factory = apid._Server._protocol_factory
 
-    def accept(server: listener._Server) -> H2Protocol:
+    def accept(server: apid._Server) -> H2Protocol:
         accepted.set()
         return factory(server)
 
-    monkeypatch.setattr(listener._Server, "_protocol_factory", accept)
+    monkeypatch.setattr(apid._Server, "_protocol_factory", accept)
     port = Listener("127.0.10.201", server_context(certificate("127.0.10.201"), h2=True), {})
     await port.open()
     reader, writer = await asyncio.open_connection("127.0.10.201", TALOS_API_PORT)

@@ -5,7 +5,7 @@ from grpclib import GRPCError
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec as Status
-from talos_stacks.simulator.machine.devices import GIB, Disk
+from talos_stacks.simulator.machine.hardware import GIB, Disk
 from tests.documents import document
 from tests.simulator.machine.devices import ENCRYPTION, configure, get, restart, volume, volume_status
 from tests.simulator.machine.lab import Lab, until

@@ -8,7 +8,7 @@ from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.machine.mini_apiserver.operators import Operators
 from talos_stacks.simulator.machine.storage import LAST_REPLICA, REACTION, ReplicatedStorage, StorageLayout
-from talos_stacks.simulator.machine.workloads.daemon_set import POD_REPLACEMENT, DaemonSetRollout
+from talos_stacks.simulator.machine.workloads import POD_REPLACEMENT, DaemonSetRollout
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from tests.simulator.machine.lab import until
 

@@ -9,12 +9,10 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
 )
 from talos_stacks.machinery.go_formats import format_go_duration
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.api.dispatch import Call
-from talos_stacks.simulator.machine.api.maintenance import has_maintenance_service
-from talos_stacks.simulator.machine.apid.roles import ADMIN
+from talos_stacks.simulator.machine import partitions, releases
+from talos_stacks.simulator.machine.api.dispatch import Call, has_maintenance_service
+from talos_stacks.simulator.machine.apid import ADMIN
 from talos_stacks.simulator.machine.assumed_hardware import assume_hardware
-from talos_stacks.simulator.machine.block import install_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import (
     ConfigRejectedError,
@@ -115,8 +113,8 @@ def _check_install_disk(session: BootSession, settings: Settings) -> None:
     """
     if session.hardware.preinstalled or (session.machine.disk.installed and not has_maintenance_service(session)):
         return
-    if install_disk.has_legacy_selector(settings) and not install_disk.select(settings, session.hardware):
-        reason = f"no disks matched the expression: {install_disk.expression(settings)}"
+    if partitions.has_legacy_selector(settings) and not partitions.select(settings, session.hardware):
+        reason = f"no disks matched the expression: {partitions.expression(settings)}"
         raise ConfigRejectedError(f"1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n\t* {reason}\n\n\n\n")
 
 

@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.gen import cosi_pb2
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
-from talos_stacks.simulator.machine.apid.roles import ADMIN
+from talos_stacks.simulator.machine.apid import ADMIN
 from talos_stacks.simulator.machine.resources.base import Item, ResourceType, singular
 from talos_stacks.simulator.machine.resources.machine import RESOURCE_TYPES
 

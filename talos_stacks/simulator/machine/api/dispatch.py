@@ -1,4 +1,8 @@
-"""Route each Talos API call: inject faults, identify the caller, proxy, authorize, and record the result."""
+"""Route each Talos API call: inject faults, identify the caller, proxy, authorize, and record the result.
+
+It is a server of its own with few calls and no role check (Talos v1.12.11 internal/app/maintenance/server.go). From
+1.13 on, the ordinary API serves maintenance mode and treats every client as os:reader.
+"""
 
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
@@ -21,12 +25,29 @@ from talos_stacks.clients.talos.gen import (
 )
 from talos_stacks.clients.talos.services import declared_methods
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.api.maintenance import check_maintenance_call, has_maintenance_service
-from talos_stacks.simulator.machine.apid import relay
-from talos_stacks.simulator.machine.apid.relay import RelayedCall
-from talos_stacks.simulator.machine.apid.roles import IMPERSONATOR, KNOWN_ROLES, READER, ROLE_METADATA, can_call
+from talos_stacks.simulator.machine import apid, releases
+from talos_stacks.simulator.machine.apid import IMPERSONATOR, KNOWN_ROLES, READER, ROLE_METADATA, RelayedCall, can_call
 from talos_stacks.simulator.machine.boot_session import BootSession
+
+_OPEN_SERVICES = ("storage.StorageService", "cosi.resource.State")
+_SIDEROLINK_ONLY = ("Version", "Upgrade", "Reset")
+
+
+def has_maintenance_service(session: BootSession) -> bool:
+    """Return whether the maintenance service serves the API, instead of the regular server."""
+    return not session.configured and releases.minor(session.entry.version) < releases.ONE_API
+
+
+def check_maintenance_call(path: str) -> None:
+    """Raise UNIMPLEMENTED for a call that the maintenance service does not serve."""
+    _, service, method = path.split("/")
+    if service in _OPEN_SERVICES or method == "ApplyConfiguration":
+        return
+    if service != "machine.MachineService":
+        raise GRPCError(Status.UNIMPLEMENTED, f"unknown service {service}")
+    if method in _SIDEROLINK_ONLY:
+        raise GRPCError(Status.UNIMPLEMENTED, "API is not implemented in maintenance mode")
+    raise GRPCError(Status.UNIMPLEMENTED, f"method {method} not implemented")
 
 
 @dataclass(frozen=True)
@@ -106,7 +127,7 @@ async def _respond(
         raise GRPCError(Status.INTERNAL, "the call ended before its request")
     metadata = stream.metadata
     assert metadata is not None  # noqa: S101 - grpclib sets it before it calls a handler
-    nodes = relay.targets(path, metadata) if session.configured else None
+    nodes = apid.targets(path, metadata) if session.configured else None
     if nodes == (session.hardware.address,) and session.api_port.relay is None:
         nodes = None  # a machine that cannot proxy still serves calls that target itself
     if nodes:
@@ -143,11 +164,11 @@ async def _relay(session: BootSession, nodes: tuple[str, ...], call: RelayedCall
     for node in nodes:
         try:
             async for message in session.api_port.relay.forward(node, call):
-                await stream.send_message(relay.mark(message, node) if many else message)
+                await stream.send_message(apid.mark(message, node) if many else message)
         except GRPCError as error:
             if not many:
                 raise
-            await stream.send_message(relay.failed(call.handler.reply_type(), node, error))
+            await stream.send_message(apid.failed(call.handler.reply_type(), node, error))
     return None
 
 

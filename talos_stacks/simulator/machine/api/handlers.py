@@ -3,20 +3,13 @@
 from collections.abc import Mapping
 
 from talos_stacks.simulator.machine.api.apply import apply_configuration
-from talos_stacks.simulator.machine.api.containers import CONTAINERS
 from talos_stacks.simulator.machine.api.cosi import COSI
 from talos_stacks.simulator.machine.api.dispatch import RpcHandler
 from talos_stacks.simulator.machine.api.etcd import ETCD
-from talos_stacks.simulator.machine.api.events import events
 from talos_stacks.simulator.machine.api.health import HEALTH
-from talos_stacks.simulator.machine.api.images import IMAGES
-from talos_stacks.simulator.machine.api.inspect import INSPECT
-from talos_stacks.simulator.machine.api.kubeconfig import kubeconfig
-from talos_stacks.simulator.machine.api.lifecycle import LIFECYCLE
-from talos_stacks.simulator.machine.api.lifecycle_service import LIFECYCLE_SERVICE
-from talos_stacks.simulator.machine.api.reset import RESET
-from talos_stacks.simulator.machine.api.upgrade import UPGRADE_CALLS
-from talos_stacks.simulator.machine.api.wipe import WIPE
+from talos_stacks.simulator.machine.api.inspect import CONTAINERS, INSPECT, events
+from talos_stacks.simulator.machine.api.lifecycle import LIFECYCLE, RESET, WIPE, kubeconfig
+from talos_stacks.simulator.machine.api.upgrade import IMAGES, LIFECYCLE_SERVICE, UPGRADE_CALLS
 
 HANDLERS: Mapping[str, RpcHandler] = {
     **INSPECT,

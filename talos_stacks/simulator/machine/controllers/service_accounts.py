@@ -1,5 +1,7 @@
 """Keep a talosconfig in a Secret for each ServiceAccount of ``talos.dev``, as ``kubernetesTalosAPIAccess`` does.
 
+Source: ``generateTalosconfig`` and ``needsUpdate`` in Talos v1.13.9 kubeaccess/serviceaccount/crd_controller.go.
+
 Source: Talos v1.13.9 controllers/kubeaccess/serviceaccount.go and serviceaccount/crd_controller.go. Talos watches the
 objects, and this controller polls them. It records no Events, and does not create the Service ``default/talos``.
 """
@@ -7,16 +9,51 @@ objects, and this controller polls them. It records no Events, and does not crea
 import asyncio
 import base64
 import contextlib
+from collections.abc import Collection
 from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
 from typing import Any
 
+import yaml
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ed25519
+from cryptography.x509.oid import NameOID
+
 from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.machinery import KeyPair
+from talos_stacks.machinery.clients import talosconfig
+from talos_stacks.machinery.pki import CLIENT_AUTH, issue_certificate
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.controllers import account_talosconfig
 from talos_stacks.simulator.machine.documents import Document, section
 from talos_stacks.simulator.machine.http import Client
+from talos_stacks.simulator.machine.pki import CertificateAuthority
 from talos_stacks.simulator.machine.services.endpoints import admin_tls
+
+_LIFETIME, _RENEWAL = timedelta(hours=6), timedelta(hours=1)
+_ENDPOINTS = ["talos.default"]
+
+
+def issue(ca: CertificateAuthority, roles: Collection[str], now: datetime) -> bytes:
+    """Return a talosconfig. It trusts only the issuing CA, has no nodes, and its certificate is not backdated."""
+    subject = x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, role) for role in sorted(set(roles))])
+    issuer, key = KeyPair(ca.crt.decode(), ca.key.decode()), ed25519.Ed25519PrivateKey.generate()
+    client = issue_certificate(issuer, key, subject, [CLIENT_AUTH], now=now, lifetime=_LIFETIME)
+    return talosconfig("default", issuer.crt, client, _ENDPOINTS).encode()
+
+
+def is_current(text: bytes, ca: CertificateAuthority, roles: Collection[str], now: datetime) -> bool:
+    """Return whether a talosconfig has this CA and these roles, and expires in one to six hours."""
+    try:
+        config = yaml.load(text, Loader=yaml.CSafeLoader)
+        context = config["contexts"][config["context"]]
+        certificate = x509.load_pem_x509_certificate(base64.b64decode(context["crt"]))
+        if (base64.b64decode(context["ca"]), context["endpoints"]) != (ca.crt, _ENDPOINTS):
+            return False
+    except (yaml.YAMLError, LookupError, TypeError, ValueError):
+        return False
+    issued_roles = {name.value for name in certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}
+    return issued_roles == set(roles) and _RENEWAL <= certificate.not_valid_after_utc - now <= _LIFETIME
+
 
 _API_VERSION = "talos.dev/v1alpha1"
 _KEY = "config"
@@ -97,9 +134,9 @@ class _Controller:
         name, roles, ca = account["metadata"]["name"], account["spec"]["roles"], self._session.settings.os_ca
         now = datetime.now(UTC) + timedelta(seconds=self._session.fault_value("clock-skew", "seconds"))
         current = base64.b64decode(section(secret.get("data")).get(_KEY, ""))
-        if account_talosconfig.is_current(current, ca, roles, now):
+        if is_current(current, ca, roles, now):
             return
-        data = {_KEY: base64.b64encode(account_talosconfig.issue(ca, roles, now)).decode()}
+        data = {_KEY: base64.b64encode(issue(ca, roles, now)).decode()}
         if secret:
             await self._call(f"{secrets}/{name}", "PATCH", {"data": data})
             return

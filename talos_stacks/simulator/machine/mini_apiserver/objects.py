@@ -1,15 +1,83 @@
-"""The objects of the mini API server other than Nodes, stored in the real etcd."""
+"""The objects of the mini API server other than Nodes, such as bootstrap tokens, stored in the real etcd."""
 
+import base64
 import json
 import uuid
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
+from talos_stacks.simulator.machine.kubernetes.manifests import bootstrap_manifests
 from talos_stacks.simulator.machine.mini_apiserver import operators
-from talos_stacks.simulator.machine.mini_apiserver.table import timestamp
+
+_ROLE = "node-role.kubernetes.io/"
+_COLUMNS = ("Name", "Status", "Roles", "Age", "Version")
+_WIDE = ("Internal-IP", "External-IP", "OS-Image", "Kernel-Version", "Container-Runtime")
+"""Shown with ``-o wide`` only."""
+_AGES = ((timedelta(days=1), "d"), (timedelta(hours=1), "h"), (timedelta(minutes=1), "m"))
+
+
+def is_requested(headers: Mapping[str, str]) -> bool:
+    """Return whether the client requests a Table."""
+    return "as=Table" in headers.get("accept", "")
+
+
+def nodes_table(nodes: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return Nodes as a Table of meta.k8s.io/v1."""
+    columns = [(name, 0) for name in _COLUMNS] + [(name, 1) for name in _WIDE]
+    return {
+        "kind": "Table",
+        "apiVersion": "meta.k8s.io/v1",
+        "metadata": {},
+        "columnDefinitions": [
+            {"name": name, "type": "string", "format": "name" if name == "Name" else "", "priority": priority}
+            for name, priority in columns
+        ],
+        "rows": [{"cells": _cells(node), "object": _partial(node)} for node in nodes],
+    }
+
+
+def timestamp() -> str:
+    """Return the current time in Kubernetes's format. It is real time, like the clock that kubectl uses for ages."""
+    return f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+def _cells(node: Mapping[str, Any]) -> list[str]:
+    metadata, status, info = node["metadata"], node["status"], node["status"].get("nodeInfo", {})
+    return [
+        metadata["name"],
+        _status(node),
+        ",".join(sorted(label.removeprefix(_ROLE) for label in metadata["labels"] if label.startswith(_ROLE)))
+        or "<none>",
+        _age(metadata.get("creationTimestamp")),
+        info.get("kubeletVersion", "<unknown>"),
+        next((entry["address"] for entry in status["addresses"] if entry["type"] == "InternalIP"), "<none>"),
+        "<none>",
+        info.get("osImage", "<unknown>"),
+        "<unknown>",
+        "<unknown>",
+    ]
+
+
+def _status(node: Mapping[str, Any]) -> str:
+    ready = next((entry["status"] for entry in node["status"]["conditions"] if entry["type"] == "Ready"), "Unknown")
+    cordoned = ",SchedulingDisabled" if node["spec"].get("unschedulable") else ""
+    return ("Ready" if ready == "True" else "NotReady") + cordoned
+
+
+def _age(created: str | None) -> str:
+    if not created:
+        return "<unknown>"
+    age = datetime.now(UTC) - datetime.fromisoformat(created)
+    return next((f"{age // unit}{letter}" for unit, letter in _AGES if age >= 2 * unit), f"{int(age.total_seconds())}s")
+
+
+def _partial(node: Mapping[str, Any]) -> dict[str, Any]:
+    return {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": node["metadata"]}
+
 
 Object = dict[str, Any]
 
@@ -168,3 +236,42 @@ def merge_patch(old: Any, patch: Any) -> Any:
 def _prefix(kind: Kind, namespace: str) -> str:
     group = f"{kind.group}/" if kind == _TALOS_ACCOUNT else ""
     return f"/registry/{group}{kind.plural}/{f'{namespace}/' if namespace else ''}"
+
+
+_NAMESPACE = "kube-system"
+SECRETS = f"/api/v1/namespaces/{_NAMESPACE}/secrets/"
+
+
+class Tokens:
+    """Creates and checks bootstrap tokens. Any access can raise EtcdError."""
+
+    def __init__(self, session: BootContext, objects: Objects | None = None) -> None:
+        self._session = session
+        self._objects = objects or Objects(session)
+
+    async def ensure_secret(self) -> None:
+        """Create the Secret for the configured token if it is missing, as Talos does."""
+        (token,) = bootstrap_manifests(self._session)["00-kubelet-bootstrapping-token"]
+        name = token["metadata"]["name"]
+        if await self.get(name) is None:
+            data = {key: base64.b64encode(value.encode()).decode() for key, value in token["stringData"].items()}
+            await self.put(name, {**token, "data": data})
+
+    async def get(self, name: str) -> dict[str, Any] | None:
+        """Return one Secret, or None."""
+        return await self._objects.get(SECRET, _NAMESPACE, name)
+
+    async def put(self, name: str, secret: Mapping[str, Any]) -> None:
+        """Store a Secret."""
+        await self._objects.write(SECRET, _NAMESPACE, name, lambda _: {"metadata": {}, **secret})
+
+    async def delete(self, name: str) -> None:
+        """Delete a Secret, if it exists."""
+        if secret := await self.get(name):
+            await self._objects.delete(SECRET, secret)
+
+    async def is_valid(self, token: str) -> bool:
+        """Return whether a token matches a stored Secret."""
+        token_id, _, secret = token.partition(".")
+        stored = await self.get(f"bootstrap-token-{token_id}")
+        return stored is not None and base64.b64decode(stored["data"]["token-secret"]).decode() == secret

@@ -5,12 +5,10 @@ The fields are those of the real CRDs, which tests/simulator/machine/test_kubern
 
 from collections.abc import Callable, Iterator, Mapping
 
-from talos_stacks.simulator.machine.http import Response
-from talos_stacks.simulator.machine.longhorn_disk import DISK_NAME, DiskChangeError
-from talos_stacks.simulator.machine.mini_apiserver.status import failure
-from talos_stacks.simulator.machine.storage import ReplicatedStorage
-from talos_stacks.simulator.machine.workloads import cloudnative_pg, disruption, longhorn, rook
-from talos_stacks.simulator.machine.workloads.operator import REPORT_INTERVAL, Object
+from talos_stacks.simulator.machine import workloads
+from talos_stacks.simulator.machine.http import Response, failure
+from talos_stacks.simulator.machine.storage import DISK_NAME, DiskChangeError, ReplicatedStorage
+from talos_stacks.simulator.machine.workloads import REPORT_INTERVAL, Object
 
 __all__ = ["KINDS", "REPORT_INTERVAL", "Operators"]
 
@@ -20,9 +18,9 @@ class Operators:
 
     def __init__(self, storage: ReplicatedStorage, now: float) -> None:
         self._storage = storage
-        self.rook = rook.Rook(storage, now)
-        self.longhorn = longhorn.Longhorn(storage, now)
-        self.postgres = cloudnative_pg.CloudNativePG(storage, now)
+        self.rook = workloads.Rook(storage, now)
+        self.longhorn = workloads.Longhorn(storage, now)
+        self.postgres = workloads.CloudNativePG(storage, now)
         systems = storage.layout().systems
         self._installed = [each for each in (self.rook, self.longhorn, self.postgres) if each.system in systems]
 
@@ -40,12 +38,12 @@ class Operators:
         for operator in self._installed:
             pods = list(operator.pods())
             for budget in operator.budgets():
-                yield budget | {"status": disruption.budget_status(budget, pods)}
+                yield budget | {"status": workloads.budget_status(budget, pods)}
 
     def update(self, changed: Object) -> Response:
         """Answer a write to one of the objects. Only the disk of a Longhorn Node can change."""
         disks = changed["spec"].get("disks") or {}
-        if (changed["apiVersion"], changed["kind"]) != (longhorn.API_VERSION, "Node") or disks.keys() - {DISK_NAME}:
+        if (changed["apiVersion"], changed["kind"]) != (workloads.LONGHORN_API, "Node") or disks.keys() - {DISK_NAME}:
             return failure(405, f"only a change of the disk {DISK_NAME} of a Longhorn Node is simulated")
         try:
             self._storage.change_longhorn_disk(changed["metadata"]["name"], disks.get(DISK_NAME))
@@ -60,7 +58,7 @@ class Operators:
         pod = next((pod for pod in pods if pod["metadata"]["name"] == name), None)
         if operator is None or pod is None:
             return failure(404, f'pods "{name}" not found')
-        if cause := disruption.rejection_cause(pod, operator.budgets(), pods):
+        if cause := workloads.rejection_cause(pod, operator.budgets(), pods):
             details = {"causes": [{"reason": "DisruptionBudget", "message": cause}]}
             return failure(429, "Cannot evict pod as it would violate the pod's disruption budget.", details=details)
         if uid not in ("", pod["metadata"]["uid"]):
@@ -70,10 +68,10 @@ class Operators:
 
 
 KINDS: Mapping[tuple[str, str], tuple[str, Callable[[Operators], Iterator[Object]]]] = {
-    (rook.API_VERSION, "CephCluster"): ("rook-ceph", lambda operators: operators.rook.clusters()),
-    (longhorn.API_VERSION, "Volume"): ("longhorn", lambda operators: operators.longhorn.volumes()),
-    (longhorn.API_VERSION, "Replica"): ("longhorn", lambda operators: operators.longhorn.replicas()),
-    (longhorn.API_VERSION, "Node"): ("longhorn", lambda operators: operators.longhorn.nodes()),
-    (cloudnative_pg.API_VERSION, "Cluster"): ("cloudnative-pg", lambda operators: operators.postgres.clusters()),
+    (workloads.ROOK_API, "CephCluster"): ("rook-ceph", lambda operators: operators.rook.clusters()),
+    (workloads.LONGHORN_API, "Volume"): ("longhorn", lambda operators: operators.longhorn.volumes()),
+    (workloads.LONGHORN_API, "Replica"): ("longhorn", lambda operators: operators.longhorn.replicas()),
+    (workloads.LONGHORN_API, "Node"): ("longhorn", lambda operators: operators.longhorn.nodes()),
+    (workloads.POSTGRES_API, "Cluster"): ("cloudnative-pg", lambda operators: operators.postgres.clusters()),
 }
 """The system and the objects of each API version and kind."""

@@ -2,29 +2,118 @@
 
 import asyncio
 import json
+import re
 from dataclasses import replace
-from typing import Any
+from typing import Any, Protocol
 
+from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI
+from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import durations, pulls
 from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.documents import decode_ca
 from talos_stacks.simulator.machine.etcd_client import EtcdError
-from talos_stacks.simulator.machine.http import HttpServer, Request, Response
-from talos_stacks.simulator.machine.mini_apiserver import discovery, pods, rbac, selectors, table
-from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes
-from talos_stacks.simulator.machine.mini_apiserver.objects import DAEMON_SET, Objects
-from talos_stacks.simulator.machine.mini_apiserver.reported import api_servers, static_pods
+from talos_stacks.simulator.machine.flags import flag_error
+from talos_stacks.simulator.machine.http import HttpServer, Request, Response, failure
+from talos_stacks.simulator.machine.mini_apiserver import objects, rest
+from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes, api_servers, static_pods
+from talos_stacks.simulator.machine.mini_apiserver.objects import CONFIG_MAP, DAEMON_SET, Object, Objects, Tokens
 from talos_stacks.simulator.machine.mini_apiserver.rest import Target
-from talos_stacks.simulator.machine.mini_apiserver.simulated_pods import run_pods
-from talos_stacks.simulator.machine.mini_apiserver.status import failure
-from talos_stacks.simulator.machine.mini_apiserver.tokens import Tokens
-from talos_stacks.simulator.machine.mini_apiserver.trust import publish_cas
 from talos_stacks.simulator.machine.pki import server_context
-from talos_stacks.simulator.machine.pods import Container
 from talos_stacks.simulator.machine.resources.kubernetes import API_SERVER, STATIC_PODS
 from talos_stacks.simulator.machine.services.kubelet import node_ips
+from talos_stacks.simulator.machine.views import Container, Pod
+
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
+
+
+async def publish_cas(session: BootContext, objects: Objects) -> None:
+    """Add the node's client CAs and aggregator CA to those that are already published. Raises EtcdError."""
+    required = {
+        "client-ca-file": session.settings.accepted_kubernetes_cas,
+        "requestheader-client-ca-file": decode_ca(session.settings.cluster.get("aggregatorCA")).crt,
+    }
+
+    def combine(stored: Object) -> Object:
+        data = dict(stored.get("data", {}))
+        for key, pem in required.items():
+            certificates = _CERTIFICATE.findall(data.get(key, "") + pem.decode())
+            data[key] = "".join(f"{certificate}\n" for certificate in dict.fromkeys(certificates))
+        return {"metadata": {}, "data": data}
+
+    await objects.write(CONFIG_MAP, "kube-system", "extension-apiserver-authentication", combine)
+
+
+class _ApiServer(Protocol):
+    """The server that the kube-apiserver pod starts and stops."""
+
+    containers: dict[str, Container]
+
+    async def listen(self) -> None:
+        """Start serving."""
+
+    async def stop(self) -> None:
+        """Stop gracefully."""
+
+
+async def run_pods(session: BootContext, api: _ApiServer) -> None:
+    """Run each pod that the kubelet has polled, and replace it when it changes, until canceled."""
+    await session.static_pods.start()
+    try:
+        async with asyncio.TaskGroup() as tasks:
+            for name in STATIC_PODS:
+                tasks.create_task(_supervise(session, api, name))
+    finally:
+        api.containers.clear()
+
+
+async def _supervise(session: BootContext, api: _ApiServer, name: str) -> None:
+    pods = session.static_pods
+    while True:
+        pod = pods.polled.get(name)
+        starting = session.spawn(_start(session, api, pod)) if pod else None
+        try:
+            await pods.replaced(name, pod)
+        finally:
+            if starting:
+                starting.cancel()
+        if name == API_SERVER:
+            session.record(JournalEvent.APISERVER_RESTART)
+            await api.stop()
+        api.containers.pop(name, None)
+
+
+async def _pull(session: BootContext, pod: Pod) -> None:
+    """Retry until the machine has the pod's image. Meanwhile, the pod has a status and no container."""
+    errors = session.static_pods.pull_errors
+    try:
+        while (NS_CRI, pod.image) not in session.machine.images:
+            try:
+                await pulls.pull_once(session, pod.image)
+                session.machine.images.add((NS_CRI, pod.image))
+            except pulls.PullError as error:
+                errors[pod.name] = str(error).replace("failed to pull image", "failed to pull and unpack image")
+                await session.clock.sleep(durations.PULL_BACKOFF, at_least=0.5)
+    finally:
+        errors.pop(pod.name, None)
+
+
+async def _start(session: BootContext, api: _ApiServer, pod: Pod) -> None:
+    await _pull(session, pod)
+    container = api.containers[pod.name] = Container(pod)
+    clock = session.clock
+    if error := flag_error(pod.name, tag(pod.image), pod.flags):
+        await clock.sleep(durations.FLAG_PARSING)
+        container.running, container.log = False, lambda: f"Error: {error}"
+        session.record(JournalEvent.COMPONENT_FAILED, component=pod.name)
+        return
+    await clock.sleep(durations.API_SERVER)
+    if pod.name == API_SERVER:
+        await api.listen()
+    container.ready = True
+
 
 _NODES = "/api/v1/nodes"
 _NODE = f"{_NODES}/"
@@ -153,7 +242,7 @@ class KubeApi:
     def _record_write(self, request: Request, response: Response) -> None:
         """Record a user's request that may have changed something. Kubelets are not users."""
         path = request.path.partition("?")[0]
-        is_read = request.method == "GET" or path in rbac.REVIEWS or "dryRun" in request.query
+        is_read = request.method == "GET" or path in rest.REVIEWS or "dryRun" in request.query
         if is_read or not request.name or request.name.startswith("system:node:"):
             return
         session = self._session
@@ -197,27 +286,27 @@ class KubeApi:
         """Return whether a request is for pods, budgets or DaemonSets, other than the control plane's mirror pods."""
         if request.query.get("labelSelector", "").startswith(("k8s-app", "tier=control-plane")):
             return False
-        return bool(pods.PATH.fullmatch(path) or path.endswith(DAEMON_SET.plural)) and self._objects.has_workloads
+        return bool(rest.PATH.fullmatch(path) or path.endswith(DAEMON_SET.plural)) and self._objects.has_workloads
 
     async def _serve_workloads(self, path: str, request: Request) -> Response:
-        match = pods.PATH.fullmatch(path)
+        match = rest.PATH.fullmatch(path)
         if match is None:
             return await self._serve_objects(path, request)
-        if not await rbac.is_admin(self._objects, request):
+        if not await rest.is_admin(self._objects, request):
             return failure(403, f"User {request.name!r} cannot access {path}")
-        return pods.serve(self._objects.simulated, request, match)
+        return rest.serve(self._objects.simulated, request, match)
 
     async def _serve_objects(self, path: str, request: Request) -> Response:
-        if path in rbac.REVIEWS:
-            return await rbac.review(self._objects, request, path)
+        if path in rest.REVIEWS:
+            return await rest.review(self._objects, request, path)
         if target := await Target.of(self._objects, path):
             return await target.serve(request)
-        workloads = (pods.POD, pods.BUDGET) if self._objects.has_workloads else ()
-        document = discovery.documents((*await self._objects.kinds(), *workloads)).get(path)
+        workloads = (rest.POD, rest.BUDGET) if self._objects.has_workloads else ()
+        document = rest.documents((*await self._objects.kinds(), *workloads)).get(path)
         return Response.of(document) if document else _NOT_FOUND
 
     async def _read(self, path: str, request: Request) -> Response:
-        if not await rbac.is_admin(self._objects, request):
+        if not await rest.is_admin(self._objects, request):
             return failure(403, f"User {request.name!r} cannot read at the cluster scope")
         if path.startswith(_LEASES) and not await self.ready():
             return failure(500, "etcdserver: request timed out")
@@ -235,8 +324,8 @@ class KubeApi:
             node = await self.nodes.one(name)
             if request.method == "DELETE":
                 await self.nodes.delete(name)
-            if node and table.is_requested(request.headers):
-                return Response.of(table.nodes_table([node]))
+            if node and objects.is_requested(request.headers):
+                return Response.of(objects.nodes_table([node]))
             return Response.of(node) if node else failure(404, f'nodes "{name}" not found')
         return _NOT_FOUND
 
@@ -244,17 +333,17 @@ class KubeApi:
         if request.method != "GET":
             return failure(405, f"the lab creates {path.rpartition('/')[2]} only with LAB_KUBERNETES=real")
         version = "/".join(path.split("/")[2:4]) if path.startswith("/apis/") else "v1"
-        if path == _NODES and (error := selectors.unsupported_query_error(request.query)):
+        if path == _NODES and (error := rest.unsupported_query_error(request.query)):
             return failure(400, error)
         items = await self._items(path, request.query.get("labelSelector", ""))
-        if path == _NODES and table.is_requested(request.headers):
-            return Response.of(table.nodes_table(items))
+        if path == _NODES and objects.is_requested(request.headers):
+            return Response.of(objects.nodes_table(items))
         metadata = {"resourceVersion": await self.nodes.revision()} if path == _NODES else {}
         return Response.of({"kind": _LISTS[path], "apiVersion": version, "metadata": metadata, "items": items})
 
     async def _items(self, path: str, selector: str) -> list[dict[str, Any]]:
         if path == _NODES:
-            return [node for node in await self.nodes.list_all() if selectors.matches(node, selector)]
+            return [node for node in await self.nodes.list_all() if rest.matches(node, selector)]
         if path == _LEASES:
             return self.nodes.leases()
         named = selector.replace(" ", "").removeprefix("k8s-app").strip("=")

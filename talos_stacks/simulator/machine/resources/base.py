@@ -1,4 +1,4 @@
-"""Types that all COSI resources share."""
+"""Types that all COSI resources share, and their encoding."""
 
 import json
 import time
@@ -9,9 +9,9 @@ from typing import Protocol, Self
 from google.protobuf.message import Message
 
 from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec, UnattendedInstallStatusSpec
-from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
-from talos_stacks.simulator.machine.services.registry import ServiceContext
+from talos_stacks.simulator.machine.services.status import ServiceContext
 from talos_stacks.simulator.machine.views import UserPodsView
+from talos_stacks.simulator.machine.volume_manager import VolumeManager
 
 
 class ResourceContext(ServiceContext, Protocol):
@@ -98,3 +98,26 @@ class Versions:
             self._current[key] = (content, version + 1)
             self.changed[key] = time.time()
         return self._current[key][1]
+
+
+Value = int | str | bytes
+
+
+def message(*fields: tuple[int, Value]) -> bytes:
+    """Encode fields given as (number, value). Empty and zero values are omitted, as in proto3."""
+    return b"".join(_field(number, value) for number, value in fields if value)
+
+
+def _field(number: int, value: Value) -> bytes:
+    if isinstance(value, int):
+        return _varint(number << 3) + _varint(value)
+    data = value.encode() if isinstance(value, str) else value
+    return _varint(number << 3 | 2) + _varint(len(data)) + data
+
+
+def _varint(value: int) -> bytes:
+    parts = bytearray()
+    while value > 0x7F:
+        parts.append(value & 0x7F | 0x80)
+        value >>= 7
+    return bytes((*parts, value))

@@ -16,14 +16,14 @@ from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifestsConfigSpec
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import releases
+from talos_stacks.simulator.machine.context import time_protocol
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.kubernetes.manifests import has_manifests, manifests
-from talos_stacks.simulator.machine.resources import wire
+from talos_stacks.simulator.machine.resources import base
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.services.kubelet import registered_taints
 from talos_stacks.simulator.machine.settings import Settings
-from talos_stacks.simulator.machine.time_sync import time_protocol
 
 API_SERVER, SCHEDULER = "kube-apiserver", "kube-scheduler"
 SECTIONS = {API_SERVER: "apiServer", "kube-controller-manager": "controllerManager", SCHEDULER: "scheduler"}
@@ -62,7 +62,7 @@ def _digest(*settings: object) -> tuple[int, str]:
 def _struct(name: str, key: str, content: dict[str, Any]) -> Item:
     return Item(
         name,
-        wire.message((1, ParseDict(content, Struct()).SerializeToString(deterministic=True))),
+        base.message((1, ParseDict(content, Struct()).SerializeToString(deterministic=True))),
         json.dumps({key: content}),
     )
 
@@ -79,10 +79,10 @@ def _component(app: str) -> _Items:
         config = {key: value for key, value in settings.component(SECTIONS[app]).items() if key not in _NOT_IN_THE_POD}
         fields = [(1, image)] if app == API_SERVER else [(1, is_enabled(settings, app)), (2, image)]
         fields.append(_digest(config, _other_pod_settings(settings, app)))
-        yield Item(app, wire.message(*fields), json.dumps({"image": image}))
+        yield Item(app, base.message(*fields), json.dumps({"image": image}))
         if releases.minor(session.entry.version) >= releases.FINAL_CONFIGS:
             tokens = (settings.token_issuers, settings.token_audiences) if app == API_SERVER else ()
-            yield Item(f"final-{app}", wire.message(*fields, _digest(tokens)), json.dumps({"image": image}))
+            yield Item(f"final-{app}", base.message(*fields, _digest(tokens)), json.dumps({"image": image}))
 
     return items
 
@@ -110,14 +110,14 @@ def _local_port(settings: Settings) -> int:
 def _config_file(name: str, key: str) -> _Items:
     def items(session: ResourceContext) -> Iterator[Item]:
         if _is_control_plane(session):
-            yield Item(name, wire.message(_digest(session.settings.component("apiServer").get(key))), "{}")
+            yield Item(name, base.message(_digest(session.settings.component("apiServer").get(key))), "{}")
 
     return items
 
 
 def _authentication_config(session: ResourceContext) -> Iterator[Item]:
     if _is_control_plane(session):
-        yield Item("authentication", wire.message(_digest(session.settings.document("KubeAuthenticationConfig"))), "{}")
+        yield Item("authentication", base.message(_digest(session.settings.document("KubeAuthenticationConfig"))), "{}")
 
 
 def _root_secrets(session: ResourceContext) -> Iterator[Item]:
@@ -128,13 +128,13 @@ def _root_secrets(session: ResourceContext) -> Iterator[Item]:
         keys += [settings.encryption, settings.document("KubeAggregatorCAConfig").get("acceptedCAs")]
         names = [settings.cluster_name, settings.api_sans, settings.dns_domain, settings.service_subnets]
         tokens = [settings.token_issuers, settings.token_audiences, settings.accepted_token_keys]
-        yield Item("k8s", wire.message(_digest(keys, names, tokens, settings.endpoint, _local_port(settings))), "{}")
+        yield Item("k8s", base.message(_digest(keys, names, tokens, settings.endpoint, _local_port(settings))), "{}")
 
 
 def _issued_secrets(session: ResourceContext) -> Iterator[Item]:
     if _is_control_plane(session):
         # Another protocol resets the time status, which renews the certificates (Talos v1.14.0-rc.1, time/sync.go).
-        yield Item("k8s-certs", wire.message(_digest(session.static_pods.issued_for, time_protocol(session))), "{}")
+        yield Item("k8s-certs", base.message(_digest(session.static_pods.issued_for, time_protocol(session))), "{}")
 
 
 def _kubelet_settings(session: ResourceContext) -> list[object]:
@@ -154,7 +154,7 @@ def _kubelet_config(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         image = session.settings.image("kubelet")
         digest = _digest(_kubelet_settings(session))
-        yield Item("kubelet", wire.message((1, image), digest), json.dumps({"image": image}))
+        yield Item("kubelet", base.message((1, image), digest), json.dumps({"image": image}))
 
 
 def _kubelet_spec(session: ResourceContext) -> Iterator[Item]:
@@ -165,7 +165,7 @@ def _kubelet_spec(session: ResourceContext) -> Iterator[Item]:
             f"--{name}={value}" for name, value in (("hostname-override", session.hostname), *extra_flags(config))
         ]
         digest = _digest(_kubelet_settings(session), session.hostname)
-        proto = wire.message((1, image), *((2, argument) for argument in arguments), digest)
+        proto = base.message((1, image), *((2, argument) for argument in arguments), digest)
         yield Item("kubelet", proto, json.dumps({"image": image, "args": arguments}))
 
 
@@ -175,14 +175,14 @@ def _kubelet_secrets(session: ResourceContext) -> Iterator[Item]:
         endpoint = _local_port(settings) if settings.kube_prism or settings.is_control_plane else settings.endpoint
         server_name = settings.document("KubePrismConfig").get("tlsServerName")
         content = _digest(settings.accepted_kubernetes_cas, settings.cluster.get("token"), endpoint, server_name)
-        yield Item("kubelet", wire.message(content), "{}")
+        yield Item("kubelet", base.message(content), "{}")
 
 
 def _nodename(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         skipped = not session.settings.registers_node
         yaml_spec = {"nodename": session.hostname, "skipNodeRegistration": skipped}
-        yield Item("nodename", wire.message((1, session.hostname), (3, skipped)), json.dumps(yaml_spec))
+        yield Item("nodename", base.message((1, session.hostname), (3, skipped)), json.dumps(yaml_spec))
 
 
 def _static_pods(session: ResourceContext) -> Iterator[Item]:
@@ -208,7 +208,7 @@ def _static_pod_statuses(session: ResourceContext) -> Iterator[Item]:
 def _bootstrap_manifests_config(session: ResourceContext) -> Iterator[Item]:
     if _is_control_plane(session):
         cni = session.settings.cni
-        proto = wire.message((1, session.settings.endpoint_url), (11, cni == "flannel"), (21, cni))
+        proto = base.message((1, session.settings.endpoint_url), (11, cni == "flannel"), (21, cni))
         yield Item("manifests", proto, json.dumps({"server": session.settings.endpoint_url, "cniName": cni}))
 
 
@@ -228,7 +228,7 @@ def _extra_manifests_config(session: ResourceContext) -> Iterator[Item]:
 
 def _manifest_status(session: ResourceContext) -> Iterator[Item]:
     if applied := session.extra_manifests.applied:
-        yield Item("manifests", wire.message(*((1, key) for key in applied)), json.dumps({"manifestsApplied": applied}))
+        yield Item("manifests", base.message(*((1, key) for key in applied)), json.dumps({"manifestsApplied": applied}))
 
 
 def _control_plane_kind(name: str, items: _Items, *, sensitive: bool = False, since: int = 0) -> ResourceType:

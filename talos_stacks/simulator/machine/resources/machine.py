@@ -4,17 +4,63 @@ import json
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
+from talos_stacks.clients.talos.gen.resources_pb2 import EtcdSpecSpec
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.image_factory.images import extensions_in
-from talos_stacks.simulator.machine.resources import wire
+from talos_stacks.simulator.machine.context import is_synchronized
+from talos_stacks.simulator.machine.pulls import etcd_image
+from talos_stacks.simulator.machine.resources import base
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
-from talos_stacks.simulator.machine.resources.block import BLOCK
+from talos_stacks.simulator.machine.resources.hardware import BLOCK, NETWORK, SYSTEM
 from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
-from talos_stacks.simulator.machine.resources.network import NETWORK
-from talos_stacks.simulator.machine.resources.services import SERVICES
-from talos_stacks.simulator.machine.resources.system import SYSTEM
 from talos_stacks.simulator.machine.services import status
-from talos_stacks.simulator.machine.time_sync import is_synchronized
+from talos_stacks.simulator.machine.services.status import services
+
+
+def _services(session: ResourceContext) -> Iterator[Item]:
+    """Yield the running services. The resource of a stopped service is deleted until it starts again."""
+    for service in services(session):
+        if service.state == "Running":
+            unknown = service.healthy is None
+            yaml_spec = {"running": True, "healthy": bool(service.healthy), "unknown": unknown}
+            yield Item(
+                service.id, base.message((1, True), (2, bool(service.healthy)), (3, unknown)), json.dumps(yaml_spec)
+            )
+
+
+def _etcd_member(session: ResourceContext) -> Iterator[Item]:
+    if session.etcd and session.etcd.member:
+        member = f"{session.etcd.member:016x}"
+        yield Item("local", base.message((1, member)), json.dumps({"memberID": member}))
+
+
+def _etcd_spec(session: ResourceContext) -> Iterator[Item]:
+    if session.settings.is_control_plane:
+        yield Item.of("etcd", EtcdSpecSpec(image=etcd_image(session)))
+
+
+def _cmdline(session: ResourceContext) -> Iterator[Item]:
+    line = " ".join(session.entry.cmdline)
+    yield Item("cmdline", base.message((1, line)), json.dumps({"cmdline": line}))
+
+
+def _vips(session: ResourceContext) -> Iterator[Item]:
+    """Yield an AddressSpec for each VIP that the machine holds. Other addresses are not simulated."""
+    for vip in session.vips:
+        if vip.held:
+            address = f"{vip.ip}/{128 if ':' in vip.ip else 32}"
+            yield Item(f"vip/eth0/eth0/{address}", base.message((2, "eth0")), json.dumps({"address": address}))
+
+
+_SERVICE_COLUMNS = (("Running", "{.running}"), ("Healthy", "{.healthy}"), ("Health Unknown", "{.unknown}"))
+SERVICES: tuple[ResourceType, ...] = (
+    ResourceType("Services.v1alpha1.talos.dev", "runtime", ("svc",), _services, columns=_SERVICE_COLUMNS),
+    ResourceType("EtcdMembers.etcd.talos.dev", "etcd", (), _etcd_member, columns=(("Member ID", "{.memberID}"),)),
+    ResourceType("EtcdSpecs.etcd.talos.dev", "etcd", (), _etcd_spec),
+    ResourceType("KernelCmdlines.runtime.talos.dev", "runtime", ("cmdline",), _cmdline),
+    ResourceType("AddressSpecs.net.talos.dev", "network-config", (), _vips),
+)
+
 
 _MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
 
@@ -109,19 +155,19 @@ def _extensions(session: ResourceContext) -> Iterator[Item]:
 
 
 def _extension(number: int, name: str, version: str, image: str, extra: str) -> Item:
-    metadata = wire.message((1, name), (2, version), (3, "Image Factory" if extra else ""), (6, extra))
-    proto = wire.message((1, f"{number:03d}.{image}"), (2, metadata))
+    metadata = base.message((1, name), (2, version), (3, "Image Factory" if extra else ""), (6, extra))
+    proto = base.message((1, f"{number:03d}.{image}"), (2, metadata))
     yaml_spec = {"image": f"{number:03d}.{image}", "metadata": {"name": name, "version": version, "extraInfo": extra}}
     return Item(str(number), proto, json.dumps(yaml_spec))
 
 
 def _booted_entry(session: ResourceContext) -> Iterator[Item]:
     if label := session.entry.label:
-        yield Item("bootedentry", wire.message((1, f"{label}.efi")), json.dumps({"bootedEntry": f"{label}.efi"}))
+        yield Item("bootedentry", base.message((1, f"{label}.efi")), json.dumps({"bootedEntry": f"{label}.efi"}))
 
 
 def _boot_id(session: ResourceContext) -> Iterator[Item]:
-    yield Item("boot-id", wire.message((1, session.boot_id)), json.dumps({"bootID": session.boot_id}))
+    yield Item("boot-id", base.message((1, session.boot_id)), json.dumps({"bootID": session.boot_id}))
 
 
 _STATUS_COLUMNS = (("Stage", "{.stage}"), ("Ready", "{.status.ready}"))

@@ -4,22 +4,47 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Sequence
+from ipaddress import ip_address, ip_network
 
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import pulls
-from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine import links, pulls
+from talos_stacks.simulator.machine.context import BootContext, can_reach, is_synchronized
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, EtcdClient, EtcdError, EtcdUnreachableError
 from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.http import Client
-from talos_stacks.simulator.machine.mini_apiserver import reported
+from talos_stacks.simulator.machine.mini_apiserver import nodes
 from talos_stacks.simulator.machine.pki import client_context
-from talos_stacks.simulator.machine.routing import can_reach
 from talos_stacks.simulator.machine.services.endpoints import api_servers
-from talos_stacks.simulator.machine.services.etcd_addresses import advertised_addresses, has_address
-from talos_stacks.simulator.machine.services.etcd_join import initial_cluster, join
-from talos_stacks.simulator.machine.services.etcd_membership import MembershipRecorder
-from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess, peer_url
-from talos_stacks.simulator.machine.time_sync import is_synchronized
+from talos_stacks.simulator.machine.services.etcd_member import (
+    EtcdProcess,
+    MembershipRecorder,
+    initial_cluster,
+    join,
+    peer_url,
+)
+
+
+def advertised_addresses(session: BootContext) -> list[str]:
+    """Return the primary address and those of the loopback link, if ``advertisedSubnets`` selects them."""
+    subnets = session.settings.component("etcd").get("advertisedSubnets")
+    if not subnets:
+        return [session.address]
+    candidates = dict.fromkeys((session.address, *links.loopback_addresses(session.settings.documents)))
+    selected: list[str] = []
+    for subnet in subnets:
+        network = ip_network(subnet.removeprefix("!"), strict=False)
+        matching = [address for address in candidates if ip_address(address) in network]
+        if subnet.startswith("!"):
+            selected = [address for address in selected if address not in matching]
+        else:
+            selected += [address for address in matching if address not in selected]
+    return selected
+
+
+def has_address(session: BootContext, address: str) -> bool:
+    """Return whether any link of the machine has an address."""
+    return address in (*session.addresses, *links.loopback_addresses(session.settings.documents))
+
 
 # Talos's intervals and timeouts, in simulated seconds. The real etcd is polled at most every _POLL real seconds.
 _JOIN_INTERVAL = 3.0
@@ -289,14 +314,14 @@ class Etcd:
                 self._membership.record_up()
                 has_alarm = any("alarm:" in error for error in status.get("errors", ()))
                 if has_alarm:
-                    reported.freeze(self._session)
+                    nodes.freeze(self._session)
                 if status.get("isLearner"):  # includes a learner that was interrupted before its promotion
                     self._learner = self.member
                 self.healthy = await self._membership.check_health(self.local())
                 failure = _LEARNER if status.get("isLearner") else _NO_QUORUM
                 self.message = "Health check successful" if self.healthy else failure
                 if self.healthy and not has_alarm:
-                    reported.thaw(self._session)
+                    nodes.thaw(self._session)
                 if self.healthy:
                     await self._advertise()
             await self._session.clock.sleep(

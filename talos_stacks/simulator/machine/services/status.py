@@ -1,9 +1,121 @@
-"""The machine status: its stage, and the unmet conditions that keep it from being ready."""
+"""The status of a machine: its services as ``talosctl services`` shows them, its stage and its unmet conditions."""
 
 from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Protocol
 
-from talos_stacks.simulator.machine.services.registry import ServiceContext, services, waiting_extensions
-from talos_stacks.simulator.machine.time_sync import is_synchronized
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from talos_stacks.clients.talos.gen.machine_pb2 import ServiceEvent, ServiceEvents, ServiceHealth, ServiceInfo
+from talos_stacks.simulator.image_factory.images import extensions_in
+from talos_stacks.simulator.machine.context import BootContext, is_synchronized
+from talos_stacks.simulator.machine.views import EtcdView, UserPodsView
+
+_NEEDS_CONFIG = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
+"""Extensions whose service, of the same name, does not start without an ExtensionServiceConfig."""
+
+
+class KubeletServiceView(Protocol):
+    """The kubelet service: the Unix time of its last start, and the reason why it keeps exiting, if it does."""
+
+    started: float
+    error: str
+    waiting: tuple[str, str]
+
+
+class ServiceContext(BootContext, Protocol):
+    """The state of a boot session that the service list and the machine status are computed from."""
+
+    stage: str
+    cri: bool
+    """Whether the container runtime is up."""
+
+    @property
+    def schematic(self) -> str:
+        """The schematic of the running image as YAML, or an empty string."""
+
+    @property
+    def kubelet_service(self) -> KubeletServiceView:
+        """The kubelet service."""
+
+    @property
+    def user_pods(self) -> UserPodsView:
+        """The user's static pods."""
+
+
+@dataclass(frozen=True)
+class Service:
+    """One service. ``healthy`` is None if its health is unknown."""
+
+    id: str
+    state: str = "Running"
+    healthy: bool | None = True
+    message: str = ""
+    started: float = 0.0
+    """The Unix time of the last start, or 0 if the service started with the boot."""
+
+    def to_message(self, since: float) -> ServiceInfo:
+        """Return the service as a Talos API message. ``since`` is the Unix time of the boot."""
+        changed = Timestamp()
+        changed.FromNanoseconds(int((self.started or since) * 1e9))
+        health = ServiceHealth(unknown=self.healthy is None, healthy=bool(self.healthy), last_change=changed)
+        event_message = self.message or ("Health check successful" if self.healthy else f"Started task {self.id}")
+        if self.healthy is False and self.state == "Running":
+            health.last_message, event_message = self.message, f"Health check failed: {self.message}"
+        elif self.healthy is False:  # only the event has the reason: recording controlplane-etcd-just-killed
+            health.last_message = "service not running"
+        start = ServiceEvent(msg="Starting service", state="Starting", ts=changed)
+        events = ServiceEvents(events=[start, ServiceEvent(msg=event_message, state=self.state, ts=changed)])
+        return ServiceInfo(id=self.id, state=self.state, events=events, health=health)
+
+
+def services(session: ServiceContext) -> tuple[Service, ...]:
+    """Return the current services, sorted by name."""
+    return tuple(sorted(_services(session), key=lambda service: service.id))
+
+
+def waiting_extensions(session: ServiceContext) -> list[str]:
+    """Return the extensions of the running image whose services are waiting for their configuration."""
+    names = {name.rpartition("/")[2] for name in extensions_in(session.schematic)} & _NEEDS_CONFIG
+    return sorted(names - {document.get("name") for document in session.settings.kind("ExtensionServiceConfig")})
+
+
+def _services(session: ServiceContext) -> Iterator[Service]:
+    yield from (Service("containerd"), Service("machined"), Service("udevd"), Service("syslogd"))
+    yield from (Service("apid"), Service("auditd"), Service("dashboard", healthy=None))
+    if not (session.running or session.cri):  # they keep running while a reboot stops pods: recording timeline-reboot
+        return
+    for name in waiting_extensions(session):
+        yield Service(f"ext-{name}", "Waiting", None, "Waiting for extension service config")
+    if session.settings.has_workload_isolation:
+        yield Service("sandboxd")
+    yield Service("cri") if session.cri else Service("cri", "Preparing", None, "Running pre state")
+    if not session.cri:
+        return
+    yield _kubelet(session)
+    if session.settings.is_control_plane:
+        yield Service("trustd")
+    if session.etcd:
+        yield _etcd(session.etcd)
+
+
+def _etcd(etcd: EtcdView) -> Service:
+    """Health is unknown from the start of the service until its first check."""
+    was_checked = etcd.state == "Running" and not etcd.message.startswith("Started task")
+    has_crashed = "going to restart" in etcd.message
+    return Service("etcd", etcd.state, etcd.healthy if was_checked or has_crashed else None, etcd.message)
+
+
+def _kubelet(session: ServiceContext) -> Service:
+    started = session.kubelet_service.started
+    if session.kubelet.running:
+        return Service("kubelet", started=started)
+    if session.kubelet_service.error:
+        crashed = 'Error running Containerd(kubelet), going to restart forever: task "kubelet" failed: exit code 1'
+        return Service("kubelet", "Waiting", False, crashed, started)
+    state, message = session.kubelet_service.waiting
+    return Service("kubelet", state, None, message, started)
+
 
 BOOTING, RUNNING = "booting", "running"
 

@@ -1,14 +1,16 @@
-"""The real etcd as a child process, with its certificates and arguments."""
+"""An etcd member of a Talos or kubeadm machine: its real process, how it joins, and its membership in the journal."""
 
 import asyncio
 import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import Protocol, Unpack
 
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.child import ChildProcess
-from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, PEER_PORT
+from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, PEER_PORT, EtcdClient, EtcdError
 from talos_stacks.simulator.machine.pki import CertificateAuthority, CertKeyPair
 
 
@@ -127,3 +129,93 @@ class EtcdProcess:
         """Kill the process, as in a power loss, and delete the keys."""
         await self._child.kill()
         shutil.rmtree(self.pki, ignore_errors=True)
+
+
+_URL_EXISTS = "Peer URLs already exists"
+
+
+async def join(client: EtcdClient, name: str, url: str, on_removed: Callable[[int], None]) -> int:
+    """Add a learner at ``url`` and return its ID. Raises EtcdError, for example if there already is a learner.
+
+    A member with the same name is removed first, even a healthy one, and its ID is passed to ``on_removed``.
+    """
+    for member in await client.members():
+        if member.name == name:
+            await client.remove(member.id)
+            on_removed(member.id)
+    try:
+        return await client.add_learner(url)
+    except EtcdError as error:
+        if _URL_EXISTS not in str(error):
+            raise
+        for member in await client.members():  # an earlier response may have been lost; never adopt another member
+            if member.is_learner and not member.name and member.peer_urls == (url,):
+                return member.id
+        raise
+
+
+async def initial_cluster(client: EtcdClient, name: str, learner: int) -> dict[str, str]:
+    """Return the initial cluster arguments with which etcd starts as that learner."""
+    members = await client.members()
+    names = {member.id: member.name for member in members} | {learner: name}
+    urls = [f"{names[member.id]}={url}" for member in members for url in member.peer_urls]
+    return {"initial-cluster": ",".join(urls), "initial-cluster-state": "existing"}
+
+
+class Host(Protocol):
+    """The machine that runs the member. ``member`` is the ID in its etcd data, or 0 without data."""
+
+    member: int
+
+    @property
+    def name(self) -> str:
+        """The machine's name in the lab."""
+
+    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
+        """Write to the journal."""
+
+
+class MembershipRecorder:
+    """Records each change of a member's state once. ``members`` maps member IDs to machine names for the whole lab."""
+
+    def __init__(self, host: Host, members: dict[int, str], authority: CertificateAuthority) -> None:
+        """The member starts as down. ``authority`` is the etcd CA, which identifies the cluster."""
+        self._host, self._members = host, members
+        self.cluster = f"etcd-{authority.fingerprint[:16]}"
+        self._up = self._healthy = False
+
+    def set_member_id(self, member: int) -> None:
+        """Store the member's ID."""
+        self._host.member = member
+        self._members[member] = self._host.name
+
+    def record_up(self) -> None:
+        """Record that the member is running."""
+        if not self._up:
+            self._up = True
+            self._host.record(JournalEvent.ETCD_UP, cluster=self.cluster)
+
+    def record_down(self, reason: str) -> None:
+        """Record that the member has stopped."""
+        if self._up:
+            self._host.record(JournalEvent.ETCD_DOWN, cluster=self.cluster, why=reason)
+        self._up = self._healthy = False
+
+    def record_left(self, member: int) -> None:
+        """Record that this or another member was removed. Only the first machine to notice records it."""
+        if member in self._members:
+            name = self._members.pop(member)
+            self._host.record(JournalEvent.ETCD_LEFT, cluster=self.cluster, member=name, id=f"{member:016x}")
+
+    async def check_health(self, client: EtcdClient) -> bool:
+        """Return whether the member has quorum, and record the cluster ID and revision when it becomes healthy."""
+        try:
+            header = await client.header()
+        except EtcdError:
+            self._healthy = False
+            return False
+        if not self._healthy:
+            self._healthy = True
+            cluster_id, revision = f"{int(header['cluster_id']):016x}", int(header["revision"])
+            self._host.record(JournalEvent.ETCD_HEALTHY, cluster=self.cluster, id=cluster_id, revision=revision)
+        return True
