@@ -15,7 +15,7 @@ from talos_stacks.migration.restricted_secrets import program_credentials
 from talos_stacks.state import Resource
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
-from talos_stacks.topology.stackfile.values import short_key
+from talos_stacks.topology.stackfile.syntax import short_key
 
 from ..runtime.lost_state import is_rebuilding
 from ..runtime.registry import current_program

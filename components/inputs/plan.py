@@ -28,13 +28,12 @@ from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.state.provider_environment import conflicting_variables
 from talos_stacks.topology import Node, Topology, stackfile
-from talos_stacks.topology.misplaced_keys import WRONG_DEPTH
+from talos_stacks.topology.hints import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, RECOVERED_SECRETS_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
-from talos_stacks.topology.stackfile.layers import Layer
-from talos_stacks.topology.stackfile.merging import has_extends
+from talos_stacks.topology.stackfile.layers import Layer, has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError
 from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues

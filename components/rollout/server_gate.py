@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.servers.spec import describe_boot
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import platform_secrets
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart, as_run_error

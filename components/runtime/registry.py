@@ -15,7 +15,7 @@ from .instructions import Instructions
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.snapshots.settings import OwnKeys
     from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
-    from talos_stacks.topology.stackfile.origins import ValueOrigins
+    from talos_stacks.topology.stackfile.layers import ValueOrigins
 
     from ..nodes.base import FoundationNetwork
 

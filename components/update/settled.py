@@ -20,7 +20,7 @@ from talos_stacks.state.begun_update import FINISHED
 from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.state.vm_uuids import recorded_uuid
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 from ..runtime.registry import current_program
 from .checks import CheckedChange

@@ -13,7 +13,7 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.link_settings import INTERFACES, KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, all_at
 from talos_stacks.machinery.values import get
-from talos_stacks.topology.link import DEFAULT_MTU, vlan_name
+from talos_stacks.topology.links import DEFAULT_MTU, vlan_name
 
 _PORT_KINDS = ("LinkConfig", "EthernetConfig")
 _CREATED_KINDS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig", "VRFConfig", "VethConfig")

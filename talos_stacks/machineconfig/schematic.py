@@ -9,14 +9,14 @@ from urllib.parse import urlsplit
 from talos_stacks.machinery.releases.versions import release_of
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.key_order import with_sorted_keys
-from talos_stacks.topology import Node, Topology, image_source
+from talos_stacks.topology import Node, Topology, images
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.settings import Image, Overlay
 
 ARCHITECTURE = "amd64"
 _FACTORY_INSTALLER = re.compile(
-    rf"(?P<host>[^/]+)/(?P<name>{image_source.INSTALLER_NAME})(?P<secure>-secureboot)?"
-    rf"/(?P<id>{image_source.SCHEMATIC_ID})([:@].*)?"
+    rf"(?P<host>[^/]+)/(?P<name>{images.INSTALLER_NAME})(?P<secure>-secureboot)?"
+    rf"/(?P<id>{images.SCHEMATIC_ID})([:@].*)?"
 )
 
 
@@ -46,7 +46,7 @@ class Schematic:
     extensions: tuple[str, ...] = ()
     extra_kernel_args: tuple[str, ...] = ()
     overlay: Overlay | None = None
-    customization: image_source.Customization | None = None
+    customization: images.Customization | None = None
     existing_id: str | None = None
     """The ID of a schematic that the factory already has. Its contents are unknown, so it cannot be registered."""
 

@@ -12,7 +12,7 @@ from talos_stacks.findings import NOTHING, Finding, Location
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT, PLAINTEXT_SECRET
 from talos_stacks.project import PROJECT
 from talos_stacks.project.git_ignore import files_git_would_commit
-from talos_stacks.topology.stackfile.values import is_encrypted
+from talos_stacks.topology.stackfile.syntax import is_encrypted
 
 _LARGEST_KEY_FILE = 1 << 20
 

@@ -15,8 +15,8 @@ from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.project.key_readers import reads_data_key
 from talos_stacks.topology import Topology, TopologyError, load, stackfile
 from talos_stacks.topology.claims import duplicate_claims, duplicate_foundation_claims
+from talos_stacks.topology.hints import Misplaced, find_misplaced, with_misplaced
 from talos_stacks.topology.loader import cluster_keys
-from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation, load_foundation
 from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 

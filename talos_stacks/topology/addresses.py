@@ -1,6 +1,9 @@
-"""Special-purpose IP ranges that nodes, pods and services cannot use."""
+"""Special-purpose IP ranges that nodes, pods and services cannot use, and the endpoint of an API."""
 
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 _UNUSABLE = {
     kind: tuple(map(ip_network, ranges.split()))
@@ -35,3 +38,36 @@ def is_unassignable(address: IPv4Address | IPv6Address) -> bool:
     """Return whether no host can have this address, even as a loopback or link-local address."""
     kind = next((kind for kind, ranges in _UNUSABLE.items() if any(address in special for special in ranges)), None)
     return kind is not None and kind not in _LOCAL_KINDS
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """The host and port of the Kubernetes API, such as a VIP or a load balancer, or of a Talos endpoint."""
+
+    host: str
+    port: int
+    given: str = ""
+    """The URL exactly as written in the stack file, because Kubernetes uses it verbatim as its token issuer."""
+
+    @property
+    def url(self) -> str:
+        """The URL, such as ``https://192.168.1.120:6443``."""
+        if self.given:
+            return self.given
+        return f"https://{self.host_port}"
+
+    @property
+    def host_port(self) -> str:
+        """``host:port``, with an IPv6 address in brackets."""
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def address(self) -> IPv4Address | IPv6Address | None:
+        """The host as an IP address, or None if it is a DNS name."""
+        try:
+            return ip_address(self.host)
+        except ValueError:
+            return None
+
+    def __str__(self) -> str:
+        return self.url

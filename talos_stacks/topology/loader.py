@@ -1,7 +1,7 @@
 """Validate the raw ``cluster`` value of a stack file and build a topology, reporting all errors at once."""
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -9,18 +9,19 @@ from typing import Any
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, Path
 from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
 from talos_stacks.topology.error_messages import unknown_choice
-from talos_stacks.topology.error_recovery import Draft
-from talos_stacks.topology.introspection import output_kind_at, topology_model
-from talos_stacks.topology.key_tree import KeyTree, key_tree
-from talos_stacks.topology.misplaced_keys import find_misplaced, with_misplaced
-from talos_stacks.topology.node_ranges import NodeList, expand_nodes, is_counted
-from talos_stacks.topology.parsing import parse, run_rules
-from talos_stacks.topology.pasted_text import warn_of_pasted_text
+from talos_stacks.topology.hints import find_misplaced, with_misplaced
+from talos_stacks.topology.introspection import KeyTree, key_tree, output_kind_at, topology_model
+from talos_stacks.topology.node_ranges import NodeList, expand_nodes, is_counted, mapping
+from talos_stacks.topology.parsing import Draft, parse, run_rules
 from talos_stacks.topology.platforms import PLATFORMS, bare_metal
-from talos_stacks.topology.platforms.bare_metal.automatic_networks import with_automatic_networks
-from talos_stacks.topology.platforms.bare_metal.rules import check_vip_interface, check_volume_disks
-from talos_stacks.topology.rules import RULES
-from talos_stacks.topology.topology import Settings, Topology
+from talos_stacks.topology.platforms.bare_metal.rules import (
+    check_vip_interface,
+    check_volume_disks,
+    with_automatic_networks,
+)
+from talos_stacks.topology.rules import RULES, versions
+from talos_stacks.topology.topology import DEFAULT_IMAGE, Settings, Topology
+from talos_stacks.topology.types import warn_of_pasted_text
 from talos_stacks.topology.unknown_values import ALL_KNOWN, OutputKind, UnknownValues
 
 _NEED_HARDWARE = (check_vip_interface, check_volume_disks)
@@ -142,3 +143,46 @@ def _unknown_kind(platform: dict[object, object]) -> Finding:
     if "kind" not in platform:
         return Finding.at(path, NOTHING, "is missing", f"use one of {', '.join(PLATFORMS)}")
     return unknown_choice(path, platform["kind"], "platform", list(PLATFORMS))
+
+
+_KEYS = ("versions", "architecture", "imageFactory", "images")
+_CHECKS = (versions.check_talos_version, versions.check_extensions, versions.check_image_source)
+_EXAMPLE = {
+    "name": "example",
+    "network": {"nodes": "192.0.2.0/24"},
+    "nodes": [{"name": "example", "role": "controlplane", "address": "192.0.2.1"}],
+}
+
+
+def image_settings(cluster: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the keys of a raw cluster that determine its images."""
+    settings = {key: cluster[key] for key in _KEYS if key in cluster}
+    platform = mapping(cluster.get("platform"))
+    if creates_machines(cluster):  # Its settings do not matter here, and may hold values that are not known yet.
+        platform = {"kind": bare_metal.PLATFORM.kind}
+    return {**settings, "platform": platform}
+
+
+def creates_machines(cluster: Mapping[str, Any]) -> bool:
+    """Return whether a raw cluster is on a platform that creates its machines, and uploads their images."""
+    kind = mapping(cluster.get("platform")).get("kind")
+    return any(kind == name and platform.provider for name, platform in PLATFORMS.items())
+
+
+def load_image_settings(settings: Mapping[str, Any]) -> Topology:
+    """Return a topology with the ``image_settings`` and one example node. Raises TopologyError."""
+    draft = Draft({**_EXAMPLE, **settings})
+    errors, topology = parse(draft, topology_model(bare_metal.PLATFORM.kind))
+    if topology is not None:
+        errors += run_rules((rule for rule in RULES if rule.check in _CHECKS), topology, draft)[0]
+    if errors or topology is None:
+        raise TopologyError(errors)
+    return topology
+
+
+def is_image_used(name: str, cluster: Mapping[str, Any]) -> bool:
+    """Return whether a node of a raw cluster uses an image. If it has no nodes yet, any image may be used."""
+    if not cluster.get("nodes"):
+        return True
+    nodes = map(mapping, expand_nodes(cluster).cluster["nodes"])
+    return any((node.get("image") or DEFAULT_IMAGE) == name for node in nodes)

@@ -7,15 +7,12 @@ from typing import Annotated, Any, ClassVar, Literal, Self, cast
 
 from pydantic import Field, PrivateAttr
 
-from talos_stacks.topology.disk import Disk
-from talos_stacks.topology.disk_encryption import DiskEncryption
-from talos_stacks.topology.extra_links import LinkName, OtherLink
-from talos_stacks.topology.ip_families import Addresses
-from talos_stacks.topology.link import Link
+from talos_stacks.topology.disks import Disk, DiskEncryption, LocalVolume, SizedDisk, SlottedDisk
+from talos_stacks.topology.links import Link, LinkName, OtherLink
 from talos_stacks.topology.model import ADDRESS, Exclusive, Model, TemplateData
+from talos_stacks.topology.network import Addresses
 from talos_stacks.topology.role import ROLES, MachineType, Role, RoleName
 from talos_stacks.topology.types import Domain, Flag, Interface, Name
-from talos_stacks.topology.volume import LocalVolume, SizedDisk, SlottedDisk
 
 
 def _server_name(node: "Node", topology: Any) -> list[str]:

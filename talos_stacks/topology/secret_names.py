@@ -1,7 +1,7 @@
 """The names of the stack secrets that the product itself reads."""
 
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.platforms.bare_metal.bmc import Bmc
+from talos_stacks.topology.platforms.bare_metal.settings import Bmc
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 SNAPSHOT_IDENTITY_KEY = "snapshotIdentity"

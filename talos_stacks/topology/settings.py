@@ -6,12 +6,11 @@ from typing import Annotated, Any, Literal, get_args
 from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_validator
 
 from talos_stacks.machinery.releases.talos_features import encrypts_in_steps, uses_documents
+from talos_stacks.topology.access import WorkloadPorts
 from talos_stacks.topology.contract_raise import DefaultName, PartName
-from talos_stacks.topology.extensions import ALIASES
-from talos_stacks.topology.health_checks import HealthCheck, OrPresetName, WorkloadCheck
-from talos_stacks.topology.image_source import Customization, InstallerName, InstallerTag, Repository, SchematicId
+from talos_stacks.topology.images import ALIASES, Customization, InstallerName, InstallerTag, Repository, SchematicId
 from talos_stacks.topology.model import Exclusive, Model, reject
-from talos_stacks.topology.predecessors import Predecessors
+from talos_stacks.topology.rollout import HealthCheck, OrPresetName, Predecessors, WorkloadCheck
 from talos_stacks.topology.talos_access import TalosRole
 from talos_stacks.topology.types import (
     AgeRecipient,
@@ -32,7 +31,6 @@ from talos_stacks.topology.types import (
     sorted_tuple,
 )
 from talos_stacks.topology.unknown_values import OutputKind
-from talos_stacks.topology.workload_ports import WorkloadPorts
 
 _SHORTEST_TRIAL = 10  # seconds
 

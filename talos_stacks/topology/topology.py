@@ -14,16 +14,15 @@ from talos_stacks.core.sharing import once_per_object
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
 from talos_stacks.machinery.releases.versions import Version
-from talos_stacks.topology.endpoint import Endpoint
-from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode
-from talos_stacks.topology.link import Link
+from talos_stacks.topology.access import RemoteAccess
+from talos_stacks.topology.addresses import Endpoint
+from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode, Migration
+from talos_stacks.topology.links import Link
 from talos_stacks.topology.manifests import Manifests
-from talos_stacks.topology.migration import Migration
 from talos_stacks.topology.model import ADDRESS, Exclusive, Model, TemplateData
-from talos_stacks.topology.network import ClusterNetwork
+from talos_stacks.topology.network import ClusterNetwork, Site, Zone
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.quorum import Loss
-from talos_stacks.topology.remote_access import RemoteAccess
 from talos_stacks.topology.role import ROLES, CustomRoleName, OwnRole, Role
 from talos_stacks.topology.settings import (
     ApiServer,
@@ -42,7 +41,6 @@ from talos_stacks.topology.settings import (
 from talos_stacks.topology.talos_access import TALOS_ROLES
 from talos_stacks.topology.types import EndpointValue, Flag, Https, Name, OrFalse, Text
 from talos_stacks.topology.unknown_values import UnknownValues
-from talos_stacks.topology.zone_network import Site, Zone
 
 _UNTESTED_SOAK = 300  # seconds
 
@@ -473,3 +471,17 @@ class Topology(Model):
         if network is None:
             raise ValueError(f"{address} is not in any node network")
         return f"{address}/{network.prefixlen}"
+
+
+def tpm_error(topology: Topology, node: Node) -> tuple[str, str] | None:
+    """Return a message and a hint if the node cannot seal a key with a TPM, or None if it can."""
+    image = topology.images.get(node.image)
+    if not node.has_tpm:
+        add_tpm = f"set {node.tpm_setting} on the node in the stack file, or " if node.tpm_setting else ""
+        return "requires a TPM, but the node has none", f"{add_tpm}use a kms, static or nodeID key"
+    if image and not image.secure_boot:
+        return (
+            f"requires Secure Boot to seal the key with the TPM, but image {node.image} is not a Secure Boot image",
+            f"set secureBoot: true in images.{node.image} in the stack file, or use another kind of key",
+        )
+    return None

@@ -3,23 +3,61 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Annotated, Any, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
-from pydantic import GetCoreSchemaHandler, GetJsonSchemaHandler, PlainValidator, StrictBool, StrictInt, WithJsonSchema
+from pydantic import (
+    AfterValidator,
+    GetCoreSchemaHandler,
+    GetJsonSchemaHandler,
+    PlainValidator,
+    StrictBool,
+    StrictInt,
+    WithJsonSchema,
+)
 from pydantic_core import CoreSchema
 from pydantic_core.core_schema import no_info_before_validator_function, no_info_wrap_validator_function
 
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.findings import show
-from talos_stacks.machinery.releases.versions import Contract, Version
-from talos_stacks.topology.addresses import is_unassignable
-from talos_stacks.topology.endpoint import Endpoint
+from talos_stacks.core.trees import walk
+from talos_stacks.findings import Finding, show
+from talos_stacks.machinery.releases.versions import Contract, Version, read_contract, read_version
+from talos_stacks.topology.addresses import Endpoint, is_unassignable
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.unknown_values import OutputKind
-from talos_stacks.topology.versions import parse_contract, parse_version
+
+
+def parse_version(raw: object) -> Version:
+    """Parse a release version such as ``v1.13.9``. The ``v`` is required, and numbers are rejected."""
+    version = read_version(_require_string(raw, "vMAJOR.MINOR.PATCH"))
+    if version is None:
+        reject("is not a valid version", _format_hint(raw, read_version, "vMAJOR.MINOR.PATCH, such as v1.13.9"))
+    return version
+
+
+def parse_contract(raw: object) -> Contract:
+    """Parse a contract such as ``v1.13``. It has no patch version, and numbers are rejected."""
+    contract = read_contract(_require_string(raw, "vMAJOR.MINOR"))
+    if contract is None:
+        reject("is not a valid contract", _format_hint(raw, read_contract, "vMAJOR.MINOR, such as v1.13"))
+    return contract
+
+
+def _require_string(raw: object, form: str) -> str:
+    """Return a version string. Reject the number that YAML makes of an unquoted version, where 1.10 becomes 1.1."""
+    if isinstance(raw, bool | int | float):
+        reject("is a number, not a version", f'use "{form}" in quotes (unquoted, 1.10 becomes 1.1)')
+    if not isinstance(raw, str):
+        reject("is not a valid version", f'use "{form}" in quotes')
+    return raw
+
+
+def _format_hint(raw: object, read: Callable[[object], object], form: str) -> str:
+    """Suggest adding the ``v`` if only that is missing, and the general format otherwise."""
+    return f'use "v{raw}"' if read(f"v{raw}") else f"use {form}"
+
 
 T = TypeVar("T")
 LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
@@ -338,3 +376,37 @@ TalosEndpointValue = Annotated[
 EndpointValue = Annotated[
     Endpoint, *typed(parse_endpoint, "https://k8s.example.net:6443", r"https://.+:[0-9]+/?"), OutputKind.URL
 ]
+
+
+_QUOTES = tuple("\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb")
+_FREE_TEXT = ("data", "reason")
+_HINT = "type the value again, without quotes or with straight ones"
+
+
+def warn_of_pasted_text(cluster: object) -> Iterator[Finding]:
+    """Warn about such characters in any value. This is no error, because OpenStack, for one, allows them in names."""
+    for path, value in walk(cluster):
+        is_suspect = isinstance(value, str) and not value.isascii() and not any(key in path for key in _FREE_TEXT)
+        if is_suspect and (problem := _describe(value)):
+            yield Finding.at(path, value, problem, f"unless that is intended, {_HINT}")
+
+
+def _describe(value: str) -> str:
+    if value.startswith(_QUOTES) or value.endswith(_QUOTES):
+        return "has curly quotes, which YAML reads as a part of the value"
+    for character in value:
+        if not character.isascii() and not character.isprintable():
+            return f"has the invisible character U+{ord(character):04X}"
+    return ""
+
+
+def _require_ascii(value: str) -> str:
+    for character in value:
+        if not character.isascii():
+            reject(_describe(value) or f"has the character U+{ord(character):04X}, which is not ASCII", _HINT)
+    return value
+
+
+AsciiName = Annotated[Text, AfterValidator(_require_ascii)]
+"""A name on a platform that has only ASCII names, such as a Proxmox VE datastore or a Scaleway Instance type."""
+Bridge = Annotated[Interface, AfterValidator(_require_ascii), OutputKind.NAME]

@@ -14,8 +14,7 @@ from talos_stacks.components.foundation.deletions import Deletions
 from talos_stacks.core import tokens
 from talos_stacks.engine import invocation
 from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.topology.platforms.scaleway.foundation import Foundation
-from talos_stacks.topology.platforms.scaleway.foundation.settings import bucket_name, registry_name
+from talos_stacks.topology.platforms.scaleway.foundation import Foundation, bucket_name, registry_name
 from tests.topology.samples import ID, PROJECT, staging
 
 EXAMPLE = staging()

@@ -4,7 +4,7 @@ import pytest
 
 from talos_stacks.simulator.image_factory.images import OFFICIAL_EXTENSIONS
 from talos_stacks.topology import TopologyError, load
-from talos_stacks.topology.extensions import EXTENSIONS
+from talos_stacks.topology.images import EXTENSIONS
 from tests.machineconfig.stacks import errors_and_warnings, raw
 
 DRIVERS = [name for name in EXTENSIONS if "nvidia-open-gpu-kernel-modules" in name or "kmod-nvidia" in name]

@@ -8,8 +8,7 @@ import yaml
 
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.topology.stackfile import CLUSTER, StackFileError
-from talos_stacks.topology.stackfile.document import StackDocument
-from talos_stacks.topology.stackfile.editing import edit_cluster
+from talos_stacks.topology.stackfile.document import StackDocument, edit_cluster
 
 BEFORE = """\
 secretsprovider: awskms://key

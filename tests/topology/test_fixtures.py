@@ -5,10 +5,9 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.topology import Topology, TopologyError, load
-from talos_stacks.topology.error_recovery import Draft
 from talos_stacks.topology.introspection import topology_model
 from talos_stacks.topology.loader import _kind
-from talos_stacks.topology.parsing import parse
+from talos_stacks.topology.parsing import Draft, parse
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.rules import RULES
 from talos_stacks.topology.rules.rule import Rule

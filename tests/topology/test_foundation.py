@@ -7,13 +7,13 @@ import pytest
 
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.platforms.scaleway.foundation import (
+    RULES,
     Outputs,
     check_outputs,
     foundation_mismatches,
     load_foundation,
     read_outputs,
 )
-from talos_stacks.topology.platforms.scaleway.foundation.rules import RULES
 from tests.topology.samples import FOUNDATION_OUTPUTS, ID, PROJECT, staging
 from tests.topology.stacks import ROOT, cluster, valid
 

@@ -9,8 +9,7 @@ from talos_stacks.findings import format_path
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.schema import stack_schema
 from talos_stacks.topology.stackfile.document import StackDocument
-from talos_stacks.topology.stackfile.review import changes_needing_review
-from talos_stacks.topology.stackfile.review_policy import ANY_NAME, POLICIES, Permission, Policy
+from talos_stacks.topology.stackfile.review import ANY_NAME, POLICIES, Permission, Policy, changes_needing_review
 
 TARGET = """\
 encryptionsalt: v1:salt
@@ -52,7 +51,7 @@ def unclassified_keys(definitions: Any) -> set[str]:
 
 
 def test_every_schema_key_is_classified() -> None:
-    assert not unclassified_keys(stack_schema()["$defs"]), "add them to topology/stackfile/review_policy.py"
+    assert not unclassified_keys(stack_schema()["$defs"]), "add them to topology/stackfile/review.py"
 
 
 def test_new_schema_key_is_noticed() -> None:

@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, NODE_FAULT
 from talos_stacks.migration.kubeadm import preflight
 from talos_stacks.topology import rules
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.platforms.scaleway.foundation import rules as foundation
+from talos_stacks.topology.platforms.scaleway import foundation
 from tools.docs.formatting import prose, sentence, table
 
 _INTRODUCTION = """# Checks

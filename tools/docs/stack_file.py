@@ -5,10 +5,9 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any
 
-from talos_stacks.topology.key_tree import EXTENDS
-from talos_stacks.topology.partial_schema import EXTENDS_SCHEMA
+from talos_stacks.topology.introspection import EXTENDS
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.schema import stack_schema
+from talos_stacks.topology.schema import EXTENDS_SCHEMA, stack_schema
 from tools.docs.formatting import link_to, prose, table
 
 Schema = dict[str, Any]

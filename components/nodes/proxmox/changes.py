@@ -6,8 +6,8 @@ from typing import get_args
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, ScsiController, interface_of
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
+from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, ScsiController, interface_of
 
 from ..imports import is_import_unfinished
 from . import positions

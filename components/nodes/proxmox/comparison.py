@@ -9,7 +9,7 @@ from talos_stacks.engine.erasure.vm_values import observed_machine, stored_machi
 from talos_stacks.state import StateIndex
 from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.topology import ProxmoxNode
-from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
+from talos_stacks.topology.platforms.proxmox.settings import interface_of, key_of
 
 from ..base import PlatformArgs
 from .deployed import DeployedVm

@@ -9,7 +9,7 @@ from talos_stacks.machinery.values import get
 from talos_stacks.platforms.proxmox.vm_identity import VmIdentity
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, Topology
-from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL
+from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL
 
 from ..base import ChangedKey
 from .detached import DETACHED_DISKS

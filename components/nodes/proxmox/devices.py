@@ -3,7 +3,7 @@
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
-from talos_stacks.topology.platforms.proxmox.node import PciDevice, interface_of, serial_of
+from talos_stacks.topology.platforms.proxmox.settings import PciDevice, interface_of, serial_of
 
 from .deployed import DeployedVm
 from .platform import Platform

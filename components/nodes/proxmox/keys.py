@@ -6,7 +6,7 @@ import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.findings import Path
 from talos_stacks.topology import ProxmoxNode
-from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
+from talos_stacks.topology.platforms.proxmox.settings import interface_of, key_of
 
 
 def input_keys(node: ProxmoxNode, disks: Sequence[proxmoxve.VmLegacyDiskArgs]) -> dict[str, Path]:

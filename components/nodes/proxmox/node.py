@@ -6,7 +6,7 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.core import tokens
-from talos_stacks.topology.platforms.proxmox.node import vm_tags
+from talos_stacks.topology.platforms.proxmox.settings import vm_tags
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, ReplacementRejected
 from . import devices

@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology import ProxmoxNode, Topology
-from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of, serial_of
+from talos_stacks.topology.platforms.proxmox.settings import interface_of, key_of, serial_of
 
 from .deployed import DeployedVm, deployed_vms
 from .provider import vm_of

@@ -20,7 +20,7 @@ from talos_stacks.state import Resource, StateIndex
 from talos_stacks.state.begun_update import needs_refresh
 from talos_stacks.state.inputs import DISK_REVISION, disk_revision
 from talos_stacks.topology import ProxmoxNode, Topology
-from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL, interface_of, key_of, serial_of
+from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, interface_of, key_of, serial_of
 
 from .deployed import DeployedVm
 from .detached import DetachedDisks

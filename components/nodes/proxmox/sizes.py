@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.platforms.proxmox.node import interface_of, key_of
+from talos_stacks.topology.platforms.proxmox.settings import interface_of, key_of
 
 from ..base import OutputsLookup, ResizableDisk
 from .disk_tags import owned_disks

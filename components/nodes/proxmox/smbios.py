@@ -12,7 +12,7 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.topology import ProxmoxNode, Topology
-from talos_stacks.topology.platforms.proxmox.node import smbios_serial
+from talos_stacks.topology.platforms.proxmox.settings import smbios_serial
 
 from .deployed import DeployedVm
 from .provider import settings_of, vm_of

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.topology import ScalewayNode, Topology
-from talos_stacks.topology.platforms.scaleway.node import volume_entries
+from talos_stacks.topology.platforms.scaleway.settings import volume_entries
 
 from .deployed import Deployed
 from .provider import settings_of

@@ -10,7 +10,7 @@ from talos_stacks.core import tokens
 from talos_stacks.findings import Path
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, tags_for_stack
 from talos_stacks.state.inputs import DISK_REVISION, disk_revision
-from talos_stacks.topology.platforms.scaleway.node import BlockVolume, volume_entries
+from talos_stacks.topology.platforms.scaleway.settings import BlockVolume, volume_entries
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
 from ..direct import with_direct_change

@@ -16,7 +16,7 @@ from talos_stacks.findings import Finding, Severity
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
 from talos_stacks.platforms.scaleway.checks import check_type, read_offers
 from talos_stacks.topology import ScalewayNode, Topology
-from talos_stacks.topology.platforms.scaleway.node import volume_entries
+from talos_stacks.topology.platforms.scaleway.settings import volume_entries
 
 from ..base import PlatformArgs
 from .changes import check_network, check_root_volume, is_created

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Path
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.platforms.scaleway.node import volume_entries
+from talos_stacks.topology.platforms.scaleway.settings import volume_entries
 
 from ..base import OutputsLookup, ResizableDisk
 from .provider import instance_of, settings_of

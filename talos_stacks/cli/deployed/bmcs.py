@@ -33,7 +33,7 @@ def power_cycle_environment(stack: StackFile, names: Sequence[str]) -> dict[str,
         return {}
     from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
     from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
-    from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+    from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
     known = [
         node.name for node in load_topology(with_program_topology(stack, export_if_possible)).nodes if bmc_of(node)

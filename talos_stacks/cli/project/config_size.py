@@ -9,7 +9,7 @@ from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Location
 from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
-from talos_stacks.topology.stackfile.values import is_encrypted
+from talos_stacks.topology.stackfile.syntax import is_encrypted
 
 _LISTED_VALUES = 3
 _ENCRYPTION_OVERHEAD = 64

@@ -10,7 +10,7 @@ from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.files import replace_file
 from talos_stacks.findings import Path
 from talos_stacks.project.shared_files import read_shared_file
-from talos_stacks.topology.stackfile.editing import edit_cluster
+from talos_stacks.topology.stackfile.document import edit_cluster
 
 
 def edited_content(stack: StackFile, cluster: Mapping[str, Any]) -> bytes:

@@ -9,7 +9,7 @@ from talos_stacks.findings import Location
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
-from talos_stacks.topology.stackfile.values import keys_of
+from talos_stacks.topology.stackfile.syntax import keys_of
 
 FILE = "Pulumi.yaml"
 _RUNTIME = "python"

@@ -18,8 +18,8 @@ from talos_stacks.project import PROJECT
 from talos_stacks.project.program import has_own_program
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
-from talos_stacks.topology.stackfile.origins import ValueOrigins
-from talos_stacks.topology.stackfile.values import is_encrypted
+from talos_stacks.topology.stackfile.layers import ValueOrigins
+from talos_stacks.topology.stackfile.syntax import is_encrypted
 
 IN_PROGRAM = "if the program holds the topology, make changes there, and check them with `talos-stacks preview`"
 """The hint of a command that reads only the stack file."""

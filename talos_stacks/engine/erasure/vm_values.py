@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.clients.proxmox_vm import Drive, ObservedVm, drives_in
 from talos_stacks.state.disk_tags import owned_disks
 from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, ReportedVm
-from talos_stacks.topology.platforms.proxmox.node import key_of
+from talos_stacks.topology.platforms.proxmox.settings import key_of
 
 
 def stored_machine(outputs: Mapping[str, Any], unread: str = "") -> ReportedVm:

@@ -35,8 +35,7 @@ from talos_stacks.state.open_port import open_kubernetes_port
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.port_forwards import endpoint_port, gateway_ports, node_ports
-from talos_stacks.topology.stackfile.layers import Layer
-from talos_stacks.topology.stackfile.merging import has_extends
+from talos_stacks.topology.stackfile.layers import Layer, has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
 
 _CLUSTER_CONFIG = f"{PROJECT}:cluster"

@@ -17,7 +17,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.labels import CONTROL_PLANE_LABELS, role_labels_in
+from talos_stacks.topology.role import CONTROL_PLANE_LABELS, role_labels_in
 
 CHANGING = "talos-stacks.dev/changing-marks"
 """The annotation with the marks that a config adds or drops. It precedes that config, which then no longer says so."""

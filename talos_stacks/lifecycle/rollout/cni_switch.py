@@ -24,7 +24,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
 from talos_stacks.topology import Topology
-from talos_stacks.topology.health_checks import HealthCheck, Preset
+from talos_stacks.topology.rollout import HealthCheck, Preset
 
 T = TypeVar("T")
 _Nodes = Mapping[NodeRef, Node]

@@ -22,7 +22,7 @@ from talos_stacks.lifecycle.rollout.repeated_gates import RepeatedGates, Uncordo
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.labels import role_labels_in
+from talos_stacks.topology.role import role_labels_in
 
 _CONCURRENCY = 50
 _LAST_LOOK_SECONDS = 60.0

@@ -27,7 +27,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
 from talos_stacks.topology import Bmc, Node, Topology
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 P = ParamSpec("P")
 T = TypeVar("T")

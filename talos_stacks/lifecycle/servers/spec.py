@@ -10,9 +10,9 @@ from typing import Self
 
 from talos_stacks.machineconfig.schematic import Schematic, disk_image, installed_release
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.link import vlan_name
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.links import vlan_name
 from talos_stacks.topology.platforms.bare_metal.rules import boot_port
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 POWER_CYCLE = "TALOS_STACKS_POWER_CYCLE"
 """The environment variable that names, separated by commas, the new nodes whose running servers may be powered off."""

@@ -19,7 +19,7 @@ from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.base_multidoc import default_pod_network
 from talos_stacks.machinery.values import get
-from talos_stacks.topology.endpoint import Endpoint
+from talos_stacks.topology.addresses import Endpoint
 from talos_stacks.topology.role import ROLES
 from talos_stacks.topology.talos_access import NAMESPACE
 

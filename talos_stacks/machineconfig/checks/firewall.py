@@ -19,7 +19,7 @@ from talos_stacks.machineconfig.firewall import (
 from talos_stacks.machineconfig.ingress import FLANNEL_PORT
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Topology
-from talos_stacks.topology.workload_ports import NODE_PORTS, port_range
+from talos_stacks.topology.access import NODE_PORTS, port_range
 
 NODE_PORTS_CHECK = "firewall-node-ports"
 _EPHEMERAL_PORTS = range(32768, 61000)

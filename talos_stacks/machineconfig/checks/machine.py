@@ -17,7 +17,7 @@ from talos_stacks.machinery.releases.talos_features import (
     uses_uki_cmdline,
 )
 from talos_stacks.topology import Topology
-from talos_stacks.topology.labels import worker_may_set
+from talos_stacks.topology.role import worker_may_set
 
 _HOSTNAME = ("machine", "network", "hostname")
 _REGISTER_WITH_FQDN = ("machine", "kubelet", "registerWithFQDN")

@@ -20,7 +20,7 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPar
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.topology import Link
-from talos_stacks.topology.link import DEFAULT_MTU, vlan_name
+from talos_stacks.topology.links import DEFAULT_MTU, vlan_name
 
 _LINK_ONLY_KEYS = ("addresses", "cidr", "dhcp", "vlans", "vip", "bridge", "bond")
 """Keys that a bond member cannot have."""

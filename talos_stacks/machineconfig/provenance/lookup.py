@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.machineconfig.provenance.origins import Origins, origins_table, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machinery import ConfigError
-from talos_stacks.topology.stackfile.origins import ValueOrigins
+from talos_stacks.topology.stackfile.layers import ValueOrigins
 
 
 class SourceLookup:

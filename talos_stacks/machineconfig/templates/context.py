@@ -16,9 +16,9 @@ from talos_stacks.machineconfig.schematic import installer_of
 from talos_stacks.machinery.base_multidoc import ANONYMOUS_AUTH
 from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
 from talos_stacks.topology import Disk, Link, LocalVolume, Node, Site, SizedDisk, Topology
-from talos_stacks.topology.ip_families import is_on_link
-from talos_stacks.topology.link import vlan_name
-from talos_stacks.topology.volume import SlottedDisk
+from talos_stacks.topology.disks import SlottedDisk
+from talos_stacks.topology.links import vlan_name
+from talos_stacks.topology.network import is_on_link
 
 _DEFAULT_DESTINATION = {4: "0.0.0.0/0", 6: "::/0"}
 """The destination of a default route, by IP version."""

@@ -30,7 +30,7 @@ from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_fi
 from talos_stacks.topology import Node
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.platforms import PLATFORMS, bare_metal
-from talos_stacks.topology.platforms.bare_metal.node import EXAMPLE_DISK
+from talos_stacks.topology.platforms.bare_metal.settings import EXAMPLE_DISK
 
 LISTS: Mapping[str, Mapping[str, str]] = {
     "/api/v1/namespaces/kube-system/secrets/cloud-config": {},

@@ -15,7 +15,7 @@ from talos_stacks.machinery.releases.talos_features import uses_hostname_documen
 from talos_stacks.machinery.releases.versions import Contract, parse_tag, release_of
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
+from talos_stacks.topology.images import OFFICIAL_INSTALLER
 
 _HOSTNAME_KIND = "HostnameConfig"
 

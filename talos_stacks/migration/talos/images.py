@@ -14,7 +14,7 @@ from talos_stacks.machinery.releases.versions import ImageRef, Version
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.topology import IMAGE_FACTORY, Image
-from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
+from talos_stacks.topology.images import OFFICIAL_INSTALLER
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 
 _CONTENT_KEYS = ("keepExtensionOrder", "extensions", "extraKernelArgs", "overlay", "customization")

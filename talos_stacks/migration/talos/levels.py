@@ -18,7 +18,7 @@ from talos_stacks.migration.talos.node_templates import NAME
 from talos_stacks.migration.talos.source_patches import source_of
 from talos_stacks.migration.talos.units import Unit
 from talos_stacks.migration.yaml_writer import Expression
-from talos_stacks.topology.labels import worker_may_set
+from talos_stacks.topology.role import worker_may_set
 
 _HOSTNAME = ("machine", "network", "hostname")
 _INSTALL_FIELDS = tuple(("machine", "install", name) for name in ("disk", "diskSelector", "image"))

@@ -18,7 +18,7 @@ from talos_stacks.machinery.generate import check_cluster_endpoint
 from talos_stacks.machinery.releases.versions import ImageRef, Version, image_version, parse_tag, release_of
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
+from talos_stacks.topology.images import OFFICIAL_INSTALLER
 
 
 def own_address(config: Configuration, kubelet_networks: Sequence[IPv4Network]) -> IPv4Address | None:

@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.findings import Finding
 from talos_stacks.platforms.checks import choose_from
 from talos_stacks.topology import OpenStackNode, Topology
-from talos_stacks.topology.platforms.openstack.node import MIN_DISK_GIB
+from talos_stacks.topology.platforms.openstack.settings import MIN_DISK_GIB
 
 
 def check_flavor(

@@ -7,7 +7,7 @@ from talos_stacks.findings import Finding, Path
 from talos_stacks.platforms.checks import choose_from
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
-from talos_stacks.topology.platforms.proxmox.node import key_of
+from talos_stacks.topology.platforms.proxmox.settings import key_of
 
 _TYPES_WITHOUT = {
     "import": {"iscsi", "iscsidirect", "lvm", "lvmthin", "pbs", "rbd", "zfs", "zfspool"},

@@ -36,8 +36,8 @@ from talos_stacks.simulator.stackfile import StackError, StackFile, read, string
 from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.stackfile.merging import has_extends
-from talos_stacks.topology.stackfile.values import is_encrypted, short_key
+from talos_stacks.topology.stackfile.layers import has_extends
+from talos_stacks.topology.stackfile.syntax import is_encrypted, short_key
 
 _SECRET_FORMATS = {
     "proxmoxApiToken": "lab@pve!talos={uuid}",

@@ -30,7 +30,7 @@ from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled, storage_systems
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
-from talos_stacks.topology.disk import Disk as StackDisk
+from talos_stacks.topology.disks import Disk as StackDisk
 from talos_stacks.topology.node_ranges import mapping
 
 

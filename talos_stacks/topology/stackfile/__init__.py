@@ -16,5 +16,4 @@ from talos_stacks.topology.stackfile.reading import (
     read_clusters,
     settings_files,
 )
-from talos_stacks.topology.stackfile.syntax import StackFileError
-from talos_stacks.topology.stackfile.values import KEYS, PARTS
+from talos_stacks.topology.stackfile.syntax import KEYS, PARTS, StackFileError

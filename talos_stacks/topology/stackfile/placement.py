@@ -11,11 +11,11 @@ from talos_stacks.findings import NOTHING, Finding, Location, Path, plural
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.project import PROJECT
-from talos_stacks.topology.key_tree import EXTENDS, KeyTree, key_tree
+from talos_stacks.topology.hints import CONFIG, WRONG_DEPTH, describe_section, find_misplaced, wrong_depth
+from talos_stacks.topology.introspection import EXTENDS, KeyTree, key_tree
 from talos_stacks.topology.loader import cluster_keys
-from talos_stacks.topology.misplaced_keys import CONFIG, WRONG_DEPTH, describe_section, find_misplaced, wrong_depth
 from talos_stacks.topology.node_ranges import mapping
-from talos_stacks.topology.stackfile.values import KEYS, PARTS, Reader, short_key
+from talos_stacks.topology.stackfile.syntax import KEYS, PARTS, Reader, short_key
 
 _KEY = re.compile(r" *(?:- +)*[\w\"'][^#]*?:(?: |$)| *- ")
 _MAX_CHILDREN = 24
@@ -79,7 +79,7 @@ def _trees(parts: Mapping[str, Any]) -> Iterator[tuple[Path, KeyTree, Any]]:
     if "cluster" in parts:
         yield (), cluster_keys(parts["cluster"]), parts["cluster"]
     if "foundation" in parts:
-        from talos_stacks.topology.platforms.scaleway.foundation.loader import FoundationRoot  # slow to import
+        from talos_stacks.topology.platforms.scaleway.foundation import FoundationRoot  # slow to import
 
         yield ("foundation",), key_tree(FoundationRoot).keys["foundation"], parts["foundation"]
 

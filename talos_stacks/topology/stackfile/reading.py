@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -10,26 +10,62 @@ from typing import Any
 
 from talos_stacks import findings
 from talos_stacks.core import limits
-from talos_stacks.findings import Finding, nearest
+from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.project import PROJECT, ignored_stack_files, stack_names
 from talos_stacks.project.key_readers import reads_config_key
 from talos_stacks.project.shared_files import read_shared_file
-from talos_stacks.topology.stackfile.layers import Layer
-from talos_stacks.topology.stackfile.merging import MergedCluster, has_extends, merge_cluster
-from talos_stacks.topology.stackfile.origins import ValueOrigins
+from talos_stacks.topology.loader import cluster_keys
+from talos_stacks.topology.stackfile.layers import Layer, MergedCluster, ValueOrigins, has_extends, merge_cluster
 from talos_stacks.topology.stackfile.placement import keys_outside_parts, misindented_key
-from talos_stacks.topology.stackfile.project_settings import PROJECT_FILE, find_ignored_settings
 from talos_stacks.topology.stackfile.syntax import (
+    PARTS,
     InvalidKeysError,
+    Reader,
     StackFileError,
     decode_text,
+    is_cluster_key,
+    keys_of,
     parse_root,
+    short_key,
     yaml_errors,
 )
-from talos_stacks.topology.stackfile.values import PARTS, Reader, is_cluster_key, keys_of, short_key
+
+PROJECT_FILE = "Pulumi.yaml"
+_DECLARATION = frozenset(("type", "description", "secret", "items"))
+_CLUSTER_HINT = (
+    "move the settings to a file such as shared/base.yaml, and name it with `extends` in each stack's cluster; see"
+    " docs/reference/extends.md"
+)
+_FOUNDATION_HINT = "move the settings to the stack file; only a cluster can share settings, with `extends`"
+
+
+def find_ignored_settings(root: Entry, stack: Mapping[str, Any], is_read: Callable[[str], bool]) -> Iterator[Finding]:
+    """Yield the settings of a project file that do not reach a stack with the config ``stack``. Raises ConfigError.
+
+    ``is_read`` returns whether a patch or the user's own program reads a config key.
+    """
+    config = root.get("config")
+    known = cluster_keys(stack["cluster"]).keys if "cluster" in stack else {}
+    for entry in (*root.keys, *(config.keys if config else ())):
+        written = str(entry.path[-1])
+        key = short_key(written).partition(".")[0]
+        is_declaration = bool(entry.keys) and all(child.path[-1] in _DECLARATION for child in entry.keys)
+        if is_declaration or entry.path == ("name",):
+            continue
+        if key in PARTS:
+            is_ignored = key in stack
+        else:
+            value = entry.get("value") or entry.get("default") or entry
+            is_setting = key in known and ("." in written or known[key].resembles(Reader().value(value)))
+            is_ignored = is_setting and not is_read(short_key(written))
+        if is_ignored:
+            message = "has no effect, because Pulumi does not merge it into a stack's settings"
+            hint = _FOUNDATION_HINT if key == "foundation" else _CLUSTER_HINT
+            yield Finding(Location(PROJECT_FILE, entry.line, (written,)), message, hint)
+
 
 CLUSTER = f"{PROJECT}:cluster"
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")

@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.health.workload.spec import PRESET_NAMES, Check, Hea
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
-from talos_stacks.topology.health_checks import Preset
+from talos_stacks.topology.rollout import Preset
 from tests.docs.outputs import assert_documented
 
 Json = dict[str, Any]

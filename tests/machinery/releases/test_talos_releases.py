@@ -33,8 +33,8 @@ HAND_WRITTEN_TABLES = (
     "machinery/arguments.py",
     "machinery/moved_fields.py",
     "simulator/machine/releases.py",
-    "topology/extensions.py",
-    "topology/overlays.py",
+    "topology/images.py",
+    "topology/images.py",
 )
 OWNERS = (
     "talos_stacks/machinery/releases/compatibility.py",

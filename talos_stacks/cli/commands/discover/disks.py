@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.core import terminal_clock
 from talos_stacks.lifecycle.inspection.disks import select_disks
 from talos_stacks.machineconfig.templates.context import cel_terms
-from talos_stacks.topology.disk import Disk as Selector
+from talos_stacks.topology.disks import Disk as Selector
 
 _MIN_SIZE = 4 << 30  # bytes: below this, the boot partitions and the smallest EPHEMERAL cannot fit
 _PLAIN_TEXT = re.compile(r"[ -z]+")

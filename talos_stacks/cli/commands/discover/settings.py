@@ -12,8 +12,8 @@ from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.inspection.disk_contents import data_fault, foreign_formats
 from talos_stacks.migration.yaml_writer import Blank
+from talos_stacks.topology.disks import is_volume_of_role
 from talos_stacks.topology.node_ranges import machine_types, mapping
-from talos_stacks.topology.volume import is_volume_of_role
 
 Ask: TypeAlias = Callable[[str, tuple[str, ...]], int | None]
 """Takes a question and its options, and returns the index of the answer, or None."""

@@ -16,7 +16,7 @@ from talos_stacks.findings import Finding, Location, Severity
 from talos_stacks.lifecycle.servers.spec import BootIso, check_redfish_extra
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms import platform_secrets
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 _TIMEOUT_SECONDS = 5.0
 

@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_mar
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 _CONCURRENCY = 64
 _TIMEOUT_SECONDS = 5.0

@@ -17,7 +17,7 @@ from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.topology import IMAGE_FACTORY, Node
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 _TIMEOUT_SECONDS = 5.0
 _MAX_SKEW_SECONDS = 60.0

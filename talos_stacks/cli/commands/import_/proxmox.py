@@ -20,7 +20,7 @@ from talos_stacks.cli.commands.import_.proxmox_settings import VmSettings
 from talos_stacks.migration.shapes import Shape, list_of, record
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.topology.platforms.proxmox.node import ScsiController, smbios_serial
+from talos_stacks.topology.platforms.proxmox.settings import ScsiController, smbios_serial
 
 KIND = "proxmox_virtual_environment_vm"
 SHAPES: dict[str, Shape] = {

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.import_.proxmox_settings import VmSettings
 from talos_stacks.machineconfig.checks.disks import SYSTEM_DISK, evaluate_selector
 from talos_stacks.machineconfig.disk_settings import ephemeral_selector, selected_slot
 from talos_stacks.migration.talos import Machine
-from talos_stacks.topology.platforms.proxmox.node import EPHEMERAL
+from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL
 from talos_stacks.topology.types import LABEL
 
 _FIRST_DISKS = ("scsi0", "virtio0", "sata0", "ide0")

@@ -11,7 +11,7 @@ from talos_stacks.core.trees import walk
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.migration.shapes import Required, Shape, list_of, record
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
-from talos_stacks.topology.image_source import SCHEMATIC_ID
+from talos_stacks.topology.images import SCHEMATIC_ID
 
 _APPLY, _MACHINE = "talos_machine_configuration_apply", "talos_machine"
 NODE_KINDS = (_MACHINE, _APPLY)

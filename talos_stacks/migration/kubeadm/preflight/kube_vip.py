@@ -7,7 +7,7 @@ from talos_stacks.migration.kubeadm.kube_vip import LINK_HINT, KubeVip, find_kub
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import blocker, warning
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.link import vlan_name
+from talos_stacks.topology.links import vlan_name
 
 
 def check_addresses(cluster: PreflightCluster) -> Iterator[Finding]:

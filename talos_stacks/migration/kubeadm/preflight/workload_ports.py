@@ -11,7 +11,7 @@ from talos_stacks.migration.kubeadm.preflight.cilium import agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning
 from talos_stacks.topology import Topology
-from talos_stacks.topology.workload_ports import port_range, resolve_names
+from talos_stacks.topology.access import port_range, resolve_names
 
 _PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
 _GROUP_HINT = "list a security group that admits this in platform.securityGroups, such as that of the old workers"

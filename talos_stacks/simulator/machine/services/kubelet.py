@@ -23,7 +23,7 @@ from talos_stacks.simulator.machine.pki import client_context, issued_by
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.views import NodeView
 from talos_stacks.simulator.stackfile import parse_address
-from talos_stacks.topology.labels import worker_may_set
+from talos_stacks.topology.role import worker_may_set
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 

@@ -1,8 +1,7 @@
 """The bare-metal platform: settings, node model and rules."""
 
 from talos_stacks.topology.platforms.bare_metal import rules
-from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
-from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
+from talos_stacks.topology.platforms.bare_metal.settings import BareMetalNode, BareMetalSettings
 from talos_stacks.topology.platforms.base import PlatformKind
 from talos_stacks.topology.rules.rule import Rule
 

@@ -1,17 +1,43 @@
-"""Validation rules for bare metal."""
+"""Validation rules for bare metal, and the expansion of ``network.nodes: auto``."""
 
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from ipaddress import ip_address, ip_network
+from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.machinery.releases.talos_features import uses_documents
-from talos_stacks.topology.disk import Disk, is_same_disk
+from talos_stacks.topology.disks import Disk, Volume, is_same_disk
+from talos_stacks.topology.images import METAL, USUAL_FORMATS
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.platforms.bare_metal.node import EXAMPLE_DISK, BareMetalNode, bmc_of
-from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
-from talos_stacks.topology.talos_platforms import METAL, USUAL_FORMATS
+from talos_stacks.topology.platforms.bare_metal.settings import EXAMPLE_DISK, BareMetalNode, BareMetalSettings, bmc_of
 from talos_stacks.topology.topology import Topology
-from talos_stacks.topology.volume import Volume
+
+# Stands in if no node has a valid address, which has its own error.
+_EXAMPLE_NETWORK = "192.0.2.1/32"
+
+
+def with_automatic_networks(cluster: Any) -> Any:
+    """Return a raw cluster with one network for each node address, in place of ``auto``.
+
+    The kubelet and etcd then select only the node's own address. Otherwise, each new node would reboot the others.
+    """
+    match cluster:
+        case {"network": {"nodes": "auto"} as network, "platform": {"talosPlatform": name}} if name != METAL:
+            networks = _host_networks(cluster.get("nodes")) or [_EXAMPLE_NETWORK]
+            return {**cluster, "network": {"exactAddresses": True, **network, "nodes": networks}}
+    return cluster
+
+
+def _host_networks(nodes: object) -> list[str]:
+    networks = set()
+    for node in nodes if isinstance(nodes, list) else ():
+        given = node.get("address") if isinstance(node, dict) else None
+        for address in given if isinstance(given, list) else [given]:
+            with suppress(ValueError):  # reported at the node
+                networks.add(str(ip_network(ip_address(str(address)))))
+    return sorted(networks)
 
 
 def check_install_disks(topology: Topology) -> Iterator[Finding]:

@@ -3,8 +3,7 @@
 from talos_stacks.core import tokens
 from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.openstack import rules
-from talos_stacks.topology.platforms.openstack.node import OpenStackNode
-from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
+from talos_stacks.topology.platforms.openstack.settings import OpenStackNode, OpenStackSettings
 from talos_stacks.topology.rules.rule import Rule
 
 _PLATFORM = ("platform", "*")

@@ -5,8 +5,7 @@ from collections.abc import Iterator
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.platforms.base import missing_ids, not_importable
-from talos_stacks.topology.platforms.openstack.node import OpenStackNode
-from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
+from talos_stacks.topology.platforms.openstack.settings import OpenStackNode, OpenStackSettings
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyAddress
 

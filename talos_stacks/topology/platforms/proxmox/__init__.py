@@ -3,8 +3,7 @@
 from talos_stacks.core import tokens
 from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.proxmox import rules
-from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode
-from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
+from talos_stacks.topology.platforms.proxmox.settings import ProxmoxNode, ProxmoxSettings
 from talos_stacks.topology.rules.rule import Rule
 
 PROVIDER = PulumiProvider("proxmoxve", "pulumi-proxmoxve", tokens.PROXMOX_VM)

@@ -6,8 +6,13 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.machinery.releases.talos_features import enrolls_secure_boot_keys
-from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode, key_of, serial_of
-from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings, starts_with_letter
+from talos_stacks.topology.platforms.proxmox.settings import (
+    ProxmoxNode,
+    ProxmoxSettings,
+    key_of,
+    serial_of,
+    starts_with_letter,
+)
 from talos_stacks.topology.quorum import Loss
 from talos_stacks.topology.topology import Topology
 

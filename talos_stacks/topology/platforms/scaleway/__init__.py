@@ -3,8 +3,7 @@
 from talos_stacks.core import tokens
 from talos_stacks.topology.platforms.base import PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.scaleway import rules
-from talos_stacks.topology.platforms.scaleway.node import ScalewayNode
-from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
+from talos_stacks.topology.platforms.scaleway.settings import ScalewayNode, ScalewaySettings
 from talos_stacks.topology.rules.rule import Rule
 
 _PLATFORM = ("platform", "*")

@@ -5,8 +5,13 @@ from ipaddress import IPv4Address, IPv4Network
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path, join_names
 from talos_stacks.topology.platforms.base import missing_ids, not_importable
-from talos_stacks.topology.platforms.scaleway.node import ScalewayNode, volume_entries
-from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings, is_zone_name, region_of
+from talos_stacks.topology.platforms.scaleway.settings import (
+    ScalewayNode,
+    ScalewaySettings,
+    is_zone_name,
+    region_of,
+    volume_entries,
+)
 from talos_stacks.topology.topology import Topology
 
 _RESERVED_PER_END = 2

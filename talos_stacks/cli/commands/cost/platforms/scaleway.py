@@ -6,7 +6,7 @@ from talos_stacks.cli.commands.cost.bill import Part
 from talos_stacks.machineconfig import Schematic
 from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
-from talos_stacks.topology.platforms.scaleway.node import BlockVolume
+from talos_stacks.topology.platforms.scaleway.settings import BlockVolume
 
 _BLOCK_STORAGE = "Block Storage {}K"
 _OBJECT_STORAGE = "Object Storage"

@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.clients.openstack import Session
 from talos_stacks.platforms.checks import Access
 from talos_stacks.topology import OpenStackNode, OpenStackSettings, Topology
-from talos_stacks.topology.platforms.openstack.node import BootVolume, DataVolume
+from talos_stacks.topology.platforms.openstack.settings import BootVolume, DataVolume
 
 
 class Project:

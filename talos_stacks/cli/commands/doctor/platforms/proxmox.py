@@ -26,8 +26,7 @@ from talos_stacks.platforms.proxmox import checks
 from talos_stacks.state import StateIndex
 from talos_stacks.state.inputs import DISK_TAG
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
-from talos_stacks.topology.platforms.proxmox.node import vm_tags
-from talos_stacks.topology.platforms.proxmox.settings import starts_with_letter
+from talos_stacks.topology.platforms.proxmox.settings import starts_with_letter, vm_tags
 
 _TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
 _MIN_VERSION = (8, 4)

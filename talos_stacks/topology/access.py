@@ -1,6 +1,7 @@
-"""The ports that the firewall opens for workloads."""
+"""How a cluster is reached from outside: the addresses in ``remoteAccess``, and the firewall's ports for workloads."""
 
 import re
+from dataclasses import replace
 from itertools import combinations
 from typing import Annotated, Self
 
@@ -8,9 +9,33 @@ from pydantic import AfterValidator, Field, PlainValidator, WithJsonSchema, mode
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.findings import join_names
-from talos_stacks.topology.model import Model, reject
-from talos_stacks.topology.types import AnyNetwork, OneOrMany, distinct
+from talos_stacks.topology.addresses import Endpoint
+from talos_stacks.topology.model import ADDRESS, Model, reject
+from talos_stacks.topology.types import AnyNetwork, EndpointValue, OneOrMany, TalosEndpointValue, distinct
 from talos_stacks.topology.unknown_values import OutputKind
+
+
+def _host_ports(*endpoints: Endpoint | None) -> list[str]:
+    """Clusters can share a load balancer, so its port is part of the address."""
+    return [endpoint.host_port.lower() for endpoint in endpoints if endpoint]
+
+
+class RemoteAccess(Model):
+    """How the host that runs talos-stacks reaches the cluster. The nodes never use these addresses."""
+
+    talos_endpoints: Annotated[
+        tuple[TalosEndpointValue, ...],
+        AfterValidator(distinct),
+        replace(ADDRESS, values=lambda access, _: _host_ports(*access.talos_endpoints)),
+    ] = ()
+    """The Talos API of control plane nodes, each as a host with an optional port. They proxy the calls to all nodes,
+    and are added to the certificates and the talosconfig."""
+    kubernetes_url: Annotated[
+        EndpointValue | None, replace(ADDRESS, values=lambda access, _: _host_ports(access.kubernetes_url))
+    ] = None
+    """The URL of the Kubernetes API, including the port. It is added to the certificate, and is the server of the
+    kubeconfig. Without it, updates use port 6443 on the hosts of the Talos endpoints."""
+
 
 NODE_PORTS = "30000-32767"
 NAMED_PORTS: dict[str, tuple[int | str, ...]] = {

@@ -1,0 +1,170 @@
+"""What a Talos image consists of: its platform, extensions and overlay, and the other parts of its schematic.
+
+The Image Factory reports an unknown extension only when the image is downloaded, in the middle of an update. This list
+catches it earlier. It comes from the build lists of siderolabs/extensions, for Talos 1.10 to 1.14, and from its release
+notes, which may not name all extensions of 1.15. Add new extensions here as they are published.
+
+The Image Factory reports an unknown overlay only when the image is downloaded. This list comes from the build lists of
+siderolabs/overlays, for Talos 1.10 to 1.14 (its pre-release). Add new boards here as they are published.
+An unknown board is only a warning, because a private Image Factory can have others.
+"""
+
+from typing import TYPE_CHECKING, Annotated, Literal
+
+from pydantic import Field
+
+from talos_stacks.topology.model import Model
+from talos_stacks.topology.types import Flag, Integer, Text, matching, typed
+
+METAL = "metal"
+USUAL_FORMATS = {
+    METAL: "iso",
+    "akamai": "raw.gz",
+    "alibabacloud": "qcow2",
+    "aws": "raw.xz",
+    "azure": "vhd.xz",
+    "cloudstack": "raw.gz",
+    "digital-ocean": "raw.gz",
+    "exoscale": "qcow2",
+    "gcp": "raw.tar.gz",
+    "hcloud": "raw.xz",
+    "nocloud": "raw.xz",
+    "opennebula": "raw.zst",
+    "openstack": "raw.xz",
+    "oracle": "qcow2",
+    "scaleway": "raw.zst",
+    "upcloud": "raw.xz",
+    "vmware": "ova",
+    "vultr": "iso",
+}
+"""The format that the Image Factory offers first for each platform. equinixMetal is left out: it boots only by PXE."""
+
+_COMPRESSIONS = ("", ".gz", ".tar.gz", ".xz", ".zst")
+FORMATS = ("iso", *(disk + suffix for disk in ("ova", "qcow2", "raw", "vhd") for suffix in _COMPRESSIONS))
+"""The formats that the Image Factory builds for any platform. Source: its ParseFromPath in internal/profile."""
+
+if TYPE_CHECKING:
+    TalosPlatform = str
+else:
+    TalosPlatform = Literal[tuple(USUAL_FORMATS)]
+
+
+_EXTENSIONS_SINCE = {
+    10: """
+        amazon-ena amd-ucode amdgpu binfmt-misc bnx2-bnx2x btrfs chelsio-drivers chelsio-firmware cloudflared crun ctr
+        drbd dvb-cx23885 ecr-credential-provider fuse3 gasket-driver glibc gvisor gvisor-debug hello-world-service i915
+        intel-ice-firmware intel-ucode iscsi-tools kata-containers lldpd mdadm mei metal-agent nebula nfsd
+        nonfree-kmod-nvidia-lts nonfree-kmod-nvidia-production nut-client nvidia-container-toolkit-lts
+        nvidia-container-toolkit-production nvidia-fabricmanager-lts nvidia-fabricmanager-production
+        nvidia-open-gpu-kernel-modules-lts nvidia-open-gpu-kernel-modules-production nvme-cli panfrost
+        qemu-guest-agent qlogic-firmware realtek-firmware revpi-firmware spin stargz-snapshotter tailscale thunderbolt
+        uinput usb-modem-drivers util-linux-tools v4l-uvc-drivers vc4 vmtoolsd-guest-agent wasmedge xdma-driver
+        xen-guest-agent youki zerotier zfs
+    """,
+    11: "dvb-m88ds3103 hailort newt nfsrahead tenstorrent",
+    12: """
+        bird2 gpio-pinctrl mellanox-mstflint multipath-tools netbird nfs-utils nvidia-gdrdrv-device soci-snapshotter
+        trident-iscsi-tools usb-audio-drivers xe
+    """,
+    13: "intel-npu joydev px-fuse rockchip-rknn uhid",
+    14: "cachefilesd harbor-credential-provider hyperv-guest-agent kata-containers-nvidia-gpu-snp kata-containers-snp",
+    15: """
+        erofs nvidia-container-toolkit-new-feature nvidia-fabricmanager-new-feature
+        nvidia-open-gpu-kernel-modules-new-feature
+    """,
+}
+
+EXTENSIONS: dict[str, int] = {
+    f"siderolabs/{name}": minor for minor, names in _EXTENSIONS_SINCE.items() for name in names.split()
+}
+
+# Source: ExtensionNameAlias in the Image Factory's internal/profile.
+ALIASES = {
+    f"siderolabs/{former}": f"siderolabs/{current}"
+    for former, current in {
+        "amdgpu-firmware": "amdgpu",
+        "gasket": "gasket-driver",
+        "i915-ucode": "i915",
+        "nonfree-kmod-nvidia": "nonfree-kmod-nvidia-lts",
+        "nvidia-container-toolkit": "nvidia-container-toolkit-lts",
+        "nvidia-open-gpu-kernel-modules": "nvidia-open-gpu-kernel-modules-lts",
+        "talos-vmtoolsd": "vmtoolsd-guest-agent",
+        "usb-modem": "usb-modem-drivers",
+        "v4l-uvc": "v4l-uvc-drivers",
+        "xe-guest-utilities": "xen-guest-agent",
+    }.items()
+}
+"""The former names that the Image Factory still accepts, each with the extension that it installs."""
+
+
+_OVERLAYS_SINCE = {
+    "sbc-allwinner": {10: "bananapi_m64 libretech_all_h3_cc_h5 pine64"},
+    "sbc-jetson": {10: "jetson_nano"},
+    "sbc-raspberrypi": {10: "revpi_generic rpi_generic", 12: "rpi_5"},
+    "sbc-rockchip": {
+        10: """
+            helios64 nanopi-r4s nanopi-r5s orangepi-5 orangepi-5-plus orangepi-r1-plus-lts rock4cplus rock4se rock5a
+            rock5b rock64 rockpi4 rockpi4c rockpro64 turingrk1
+        """,
+        12: """
+            friendlyelec-cm3588-nas odroid-m1 orangepi-5-max radxa-zero-3e rock3b rock5b-plus rock5t
+        """,
+    },
+}
+
+OVERLAYS: dict[str, dict[str, int]] = {
+    f"siderolabs/{image}": {name: minor for minor, names in boards.items() for name in names.split()}
+    for image, boards in _OVERLAYS_SINCE.items()
+}
+"""The boards of each overlay image."""
+
+
+OFFICIAL_INSTALLER = "ghcr.io/siderolabs/installer"
+SCHEMATIC_ID = r"[0-9a-f]{64}"
+INSTALLER_NAME = r"([a-zA-Z]+(-[a-z]+)?-)?installer"
+_REPOSITORY = r"[a-zA-Z0-9.-]+(:[0-9]{1,5})?(/[\w.-]+)+"
+_TAG = r"v?[0-9]+\.[0-9]+\.[0-9]+([-_.][A-Za-z0-9_.-]*)?"
+_ID_HINT = "use the 64 hexadecimal digits in the name of the installer image"
+_NAME_HINT = "use a name such as nocloud-installer, and set secureBoot for Secure Boot"
+_REPOSITORY_HINT = "use the form registry.example.net/talos/installer, without a tag or digest"
+
+SchematicId = Annotated[str, *typed(matching(SCHEMATIC_ID, "a schematic ID", _ID_HINT), "", SCHEMATIC_ID)]
+InstallerName = Annotated[
+    str, *typed(matching(INSTALLER_NAME, "an installer name", _NAME_HINT), "nocloud-installer", INSTALLER_NAME)
+]
+InstallerTag = Annotated[
+    str, *typed(matching(_TAG, "a tag with a Talos version", "use the form v1.14.0-rc.1"), "v1.14.0-rc.1", _TAG)
+]
+Repository = Annotated[
+    str, *typed(matching(_REPOSITORY, "an image repository", _REPOSITORY_HINT), "registry.example.net/installer")
+]
+
+
+class MetaValue(Model):
+    """An initial value in the META partition."""
+
+    key: Annotated[Integer, Field(ge=0, le=255)] = Field(examples=[12])
+    """The META key."""
+    value: Text = Field(examples=["rack-7"])
+    """The value of that key."""
+
+
+class SecureBootCustomization(Model):
+    """The keys that a Secure Boot image enrolls in the firmware."""
+
+    enroll_keys: Literal["off", "manual", "if-safe", "force"] | None = None
+    """When the boot image enrolls its keys in firmware that is in setup mode. The Image Factory's default, if-safe,
+    does so only in a VM, so unattended bare metal needs force."""
+    include_well_known_certificates: Flag = False
+    """Also enroll the well-known UEFI certificates."""
+
+
+class Customization(Model):
+    """The parts of a schematic's `customization` that have no key of their own."""
+
+    meta: tuple[MetaValue, ...] = ()
+    """The initial contents of the META partition."""
+    bootloader: Literal["dual-boot", "sd-boot", "grub"] | None = None
+    """The boot loader of the image. Defaults to the Image Factory's choice."""
+    secureboot: SecureBootCustomization = SecureBootCustomization()
+    """The keys that a Secure Boot image enrolls."""
