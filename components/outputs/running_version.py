@@ -9,7 +9,7 @@ from talos_stacks.lifecycle.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.machinery import Bundle
-from talos_stacks.machinery.identity import issue_identity
+from talos_stacks.machinery.clients import issue_identity
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import Node, Topology
 

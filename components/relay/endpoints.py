@@ -15,8 +15,8 @@ import pulumi
 
 from talos_stacks.engine.replace_targets import is_targeted, replace_targets
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.go_formats import parse_go_duration
-from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.state import StateResource, reveal
 from talos_stacks.state.deployed import DeployedState, sent_config
 from talos_stacks.topology import Node

@@ -9,7 +9,7 @@ import pulumi
 
 from talos_stacks.core import tokens
 from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN, TALOS_ADMIN, renew_if_due
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.state import StateIndex, reveal
 from talos_stacks.state.begun_update import has_unfinished_update

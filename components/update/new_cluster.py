@@ -15,7 +15,7 @@ from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.node.routes import talos_servers
 from talos_stacks.machinery import KeyPair
-from talos_stacks.machinery.authority import is_issued_by
+from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.migration.validation import find_conflicts
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology

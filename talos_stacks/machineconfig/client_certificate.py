@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from talos_stacks.machinery.identity import BACKDATED, certificate_expiry, certificate_start
+from talos_stacks.machinery.clients import BACKDATED, certificate_expiry, certificate_start
 from talos_stacks.machinery.pki import CLIENT_LIFETIME, client_certificate
 from talos_stacks.machinery.secrets import KeyPair
 

@@ -20,7 +20,6 @@ from talos_stacks.core.trees import children, is_within, walk
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machinery import Configuration
-from talos_stacks.machinery.field_view import to_v1alpha1_fields
 from talos_stacks.machinery.fields import (
     ALL_MAPPINGS,
     ANY,
@@ -28,6 +27,7 @@ from talos_stacks.machinery.fields import (
     FieldMapping,
     document_paths_of,
     mapping_at,
+    to_v1alpha1_fields,
 )
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
 from talos_stacks.machinery.values import get

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import Protocol, Self
 from urllib.parse import urlsplit
 
+from talos_stacks.machinery.encode import with_sorted_keys
 from talos_stacks.machinery.releases.versions import release_of
 from talos_stacks.machinery.yaml.emit import dump
-from talos_stacks.machinery.yaml.key_order import with_sorted_keys
 from talos_stacks.topology import Node, Topology, images
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.settings import Image, Overlay

@@ -10,7 +10,7 @@ from typing import Any
 from talos_stacks.machinery.contract import DEFAULT_RELEASE, release_of
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, check_compatible, read_documents, write_documents
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.field_view import to_v1alpha1_fields
+from talos_stacks.machinery.fields import to_v1alpha1_fields
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get

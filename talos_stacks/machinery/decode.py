@@ -9,16 +9,15 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from talos_stacks.findings import Path, format_path
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.releases.talos_features import (
     accepts_argument_lists,
+    accepts_bare_zero_duration,
     allows_aliased_text,
+    merges_addresses,
     rejects_merge_keys,
     rejects_null_items,
-)
-from talos_stacks.machinery.strictness import (
-    expected_by_release,
+    rejects_unquoted_dates,
 )
 from talos_stacks.machinery.structure import AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.values import is_uncopyable
@@ -35,6 +34,22 @@ from talos_stacks.machinery.yaml.load import (
     map_of,
     text_of,
 )
+from talos_stacks.machinery.yaml.resolve import resolve_scalar
+
+
+def can_merge(release: Release, kind: str) -> bool:
+    """Return whether a later patch can change a value of this scalar type."""
+    return kind != "diskcondition" and (merges_addresses(release) or kind not in ("address", "addressport", "prefix"))
+
+
+def expected_by_release(release: Release, kind: str, node: ScalarNode) -> str:
+    """Describe the expected value if this release rejects a scalar that other releases accept. Otherwise return ""."""
+    if kind == "duration" and not accepts_bare_zero_duration(release) and resolve_scalar(node)[0] == "int":
+        return "a duration such as 0s"
+    if kind in ("string", "arg") and rejects_unquoted_dates(release) and resolve_scalar(node)[0] == "timestamp":
+        return "a string: quote the date"
+    return ""
+
 
 UNSET: Any = None
 # Free-form maps that Talos does not deep-copy before it patches a config.

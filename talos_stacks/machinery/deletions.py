@@ -5,8 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, top_level_value
-from talos_stacks.machinery.errors import ConfigError, NoMatchError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem, NoMatchError
 from talos_stacks.machinery.scalars import Kind
 from talos_stacks.machinery.structure import ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.composer import compose, compose_shared

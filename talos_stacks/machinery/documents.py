@@ -8,8 +8,7 @@ from typing import Any
 
 from talos_stacks.machinery.decode import DecodeState, decode
 from talos_stacks.machinery.encode import encode
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.structure import CONFLICTS, DOCUMENTS, V1ALPHA1, Release, Struct, is_named
 from talos_stacks.machinery.values import deep_copy
 from talos_stacks.machinery.yaml import emit

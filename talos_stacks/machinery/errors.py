@@ -1,6 +1,37 @@
-"""The exceptions raised for an invalid patch, machine config or secrets file."""
+"""The errors and warnings about a config, and the exceptions for an invalid patch, machine config or secrets file."""
 
-from talos_stacks.machinery.problems import ConfigProblem
+from dataclasses import dataclass, replace
+
+from talos_stacks.findings import Path
+
+
+@dataclass(frozen=True)
+class ConfigProblem:
+    """A reason why Talos would reject a config or warn about it. Callers add a file and a hint to make a finding."""
+
+    message: str
+    """The message, which includes the path and the value where they help."""
+    path: Path = ()
+    """The path within the document."""
+    line: int | None = None
+    """The line in the input, starting at 1."""
+    document: str = ""
+    """The title of the document. Empty for the v1alpha1 document."""
+    value: str = ""
+    """The value that the message quotes."""
+    context: tuple[str, ...] = ()
+    """What was being parsed or generated, outermost first."""
+    subject: str = ""
+    """The document or section that the message is about. In a conflict, this is not the document of ``path``."""
+
+    def __str__(self) -> str:
+        """Return a line such as ``patch 0: v1alpha1 document: line 3: machine.hostname is an unknown key``."""
+        line = () if self.line is None else (f"line {self.line}",)
+        return ": ".join((*self.context, *line, self.message))
+
+    def under(self, context: str, document: str = "") -> "ConfigProblem":
+        """Return a copy with an outer context added and, if given, a document title."""
+        return replace(self, context=(context, *self.context), document=document or self.document)
 
 
 class ConfigError(Exception):

@@ -9,13 +9,13 @@ from talos_stacks.machinery.contract import Contract, contract_of, generator_rel
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import apply_encryption_mode
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.field_view import set_field
+from talos_stacks.machinery.fields import set_field
+from talos_stacks.machinery.go_formats import parse_go_url
 from talos_stacks.machinery.patches import Patch, apply_patches_shared, read_patch
 from talos_stacks.machinery.releases.talos_features import LAST_V1ALPHA1_CONTRACT, can_generate
 from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.sections import SectionedConfig, write_sections
 from talos_stacks.machinery.structure import Release
-from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
 
 MACHINE_TYPES = ("controlplane", "worker")

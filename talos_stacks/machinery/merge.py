@@ -12,10 +12,10 @@ from copy import copy
 from typing import Any
 
 from talos_stacks.core.sharing import once_per_object
+from talos_stacks.machinery.decode import can_merge
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.strictness import can_merge
+from talos_stacks.machinery.go_formats import Url, parse_go_url
 from talos_stacks.machinery.structure import Field, ListOf, MapOf, Release, Scalar, Struct, Type
-from talos_stacks.machinery.urls import Url, parse_go_url
 from talos_stacks.machinery.values import deep_copy
 
 

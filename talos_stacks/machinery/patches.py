@@ -18,9 +18,8 @@ from talos_stacks.machinery.documents import (
     read_documents,
     v1alpha1_first,
 )
-from talos_stacks.machinery.errors import ConfigError, NoMatchError
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem, NoMatchError
 from talos_stacks.machinery.merge import merge_shared
-from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.releases.talos_features import merges_sequentially
 from talos_stacks.machinery.structure import Release, Struct, is_named
 from talos_stacks.machinery.yaml import emit

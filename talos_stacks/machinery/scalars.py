@@ -1,33 +1,213 @@
 """The scalar types of a machine config, each with its parser, zero value and serialization."""
 
+import base64
+import binascii
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
+from ipaddress import ip_interface
 from typing import Any
 
-from talos_stacks.machinery.readers import (
-    format_octal,
-    read_address,
-    read_address_port,
-    read_argument,
-    read_base64,
-    read_bool,
-    read_bytes,
-    read_disk_condition,
-    read_disk_size,
-    read_duration,
-    read_hardware_address,
-    read_integer,
-    read_mode,
-    read_old_bytes,
-    read_old_size,
-    read_port_range,
-    read_prefix,
-    read_size,
-    read_string,
-    read_url,
+from talos_stacks.machinery.go_formats import (
+    format_address,
+    format_go_duration,
+    parse_byte_size,
+    parse_go_duration,
+    parse_go_url,
 )
-from talos_stacks.machinery.yaml.load import ScalarNode, text_of
+from talos_stacks.machinery.yaml.emit import Verbatim
+from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value, text_of
+
+_TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"))
+_NUMBER = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
+_FALSE = frozenset(("n", "N", "no", "No", "NO", "off", "Off", "OFF"))
+
+
+def read_string(node: ScalarNode) -> str:
+    """Parse any scalar as a string."""
+    return text_of(node)
+
+
+def read_argument(node: ScalarNode) -> str:
+    """Parse an extraArgs value, which must be valid UTF-8 so that it can be serialized again."""
+    text = text_of(node)
+    if not text.isprintable() and re.search(r"[\ud800-\udfff]", text):
+        raise ValueError("valid UTF-8")
+    return text
+
+
+def read_bool(node: ScalarNode) -> bool:
+    """Parse true or false, or one of their YAML 1.1 synonyms."""
+    value = scalar_value(node)
+    if isinstance(value, bool):
+        return value
+    if value in _TRUE:
+        return True
+    if value in _FALSE:
+        return False
+    raise ValueError("true or false")
+
+
+def read_integer(low: int, high: int) -> Callable[[ScalarNode], int]:
+    """Return a parser for integers in an inclusive range."""
+
+    def read(node: ScalarNode) -> int:
+        value = scalar_value(node)
+        if isinstance(value, float) and value.is_integer():
+            value = int(value)
+        if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
+            raise ValueError(f"an integer from {low} to {high}")
+        return value
+
+    return read
+
+
+def read_duration(node: ScalarNode) -> str:
+    """Parse a duration and normalize it to Go's format. A zero duration becomes an empty string."""
+    value = scalar_value(node)
+    if type(value) is int and value == 0:
+        return ""
+    nanoseconds = parse_go_duration(value) if isinstance(value, str) else None
+    if nanoseconds is None:
+        raise ValueError("a duration such as 30s or 1h15m")
+    return format_go_duration(nanoseconds) if nanoseconds else ""
+
+
+def read_bytes(node: ScalarNode) -> str:
+    """Parse a size in bytes, which may be negative."""
+    text = text_of(node)
+    if text:
+        parse_byte_size(text.removeprefix("-"))
+    return text
+
+
+def read_old_bytes(node: ScalarNode) -> str:
+    """Parse a size in bytes as Talos did before 1.13, without negative values."""
+    text = text_of(node)
+    if text:
+        parse_byte_size(text)
+    return text
+
+
+def read_old_size(node: ScalarNode) -> str:
+    """Parse a size in bytes or a percentage as Talos did before 1.13, without negative values."""
+    text = read_size(node)
+    if text.startswith("-") and not ("%" in text and float(text[:-1]) == 0):
+        raise ValueError("a size such as 50GiB, or a percentage such as 80%")
+    return text
+
+
+def read_size(node: ScalarNode) -> str:
+    """Parse a size in bytes or a percentage."""
+    text = text_of(node)
+    if "%" not in text:
+        return read_bytes(node)
+    number = text.removeprefix("-").removesuffix("%")
+    if text.endswith("%") and _NUMBER.fullmatch(number) and 0 <= float(number) <= 100:
+        return text
+    raise ValueError("a size such as 50GiB, or a percentage such as 80%")
+
+
+def read_disk_size(node: ScalarNode) -> int | str:
+    """Parse a size into the form that Talos writes: "100 GB", or a byte count if that form would round."""
+    size = parse_byte_size(text_of(node))
+    for unit, factor in (("EB", 10**18), ("PB", 10**15), ("TB", 10**12), ("GB", 10**9), ("MB", 10**6), ("kB", 1000)):
+        if size >= factor:
+            value = size / factor
+            text = f"{value:.0f} {unit}" if value >= 10 else f"{value:.1f} {unit}"
+            return text if parse_byte_size(text) == size else size
+    return size
+
+
+def read_disk_condition(node: ScalarNode) -> str:
+    """Parse a size with an optional comparison operator, such as ">= 100GB"."""
+    text = text_of(node).strip()
+    parse_byte_size(re.sub(r"^(?:>=|<=|>|<|==)", "", text).strip())
+    return text
+
+
+def read_mode(node: ScalarNode) -> int:
+    """Parse file permissions."""
+    return read_integer(0, 2**32 - 1)(node)
+
+
+def read_base64(node: ScalarNode) -> str:
+    """Parse base64 and normalize it to a single line."""
+    text = re.sub(r"[\r\n]", "", text_of(node))
+    try:
+        return base64.b64encode(base64.b64decode(text, validate=True)).decode()
+    except (binascii.Error, ValueError):
+        raise ValueError("base64") from None
+
+
+def read_address(node: ScalarNode) -> str:
+    """Parse an IP address and normalize it to its shortest form."""
+    text = text_of(node)
+    if not text:
+        return ""
+    try:
+        return format_address(text)
+    except ValueError:
+        raise ValueError("an IP address") from None
+
+
+def read_prefix(node: ScalarNode) -> str:
+    """Parse an IP address with a prefix length."""
+    text = text_of(node)
+    if not text:
+        return ""
+    _, slash, bits = text.partition("/")
+    if slash and re.fullmatch(r"0|[1-9][0-9]{0,2}", bits) and "%" not in text:
+        try:
+            return f"{format_address(str(ip_interface(text).ip))}/{bits}"
+        except ValueError:
+            pass
+    raise ValueError("an IP prefix such as 10.0.0.0/24")
+
+
+def read_address_port(node: ScalarNode) -> str:
+    """Parse an IP address with a port."""
+    text = text_of(node)
+    if not text:
+        return ""
+    host, _, port = text.rpartition(":")
+    if port.isdecimal() and int(port) < 65536 and (host.startswith("[") == (":" in host)):
+        try:
+            address = format_address(host.strip("[]"))
+        except ValueError:
+            pass
+        else:
+            return f"[{address}]:{int(port)}" if ":" in address else f"{address}:{int(port)}"
+    raise ValueError("an IP address with a port")
+
+
+def read_hardware_address(node: ScalarNode) -> str:
+    """Parse hexadecimal bytes, with or without colons."""
+    digits = text_of(node).replace(":", "").lower()
+    if len(digits) % 2 or not re.fullmatch("[0-9a-f]*", digits):
+        raise ValueError("a hardware address")
+    return ":".join(digits[index : index + 2] for index in range(0, len(digits), 2))
+
+
+def read_port_range(node: ScalarNode) -> int | str:
+    """Parse a port or a port range."""
+    with suppress(ValueError):
+        return read_integer(0, 65535)(node)
+    low, dash, high = text_of(node).partition("-")
+    if dash and low.isdecimal() and high.isdecimal() and int(low) < 65536 and int(high) < 65536:
+        return int(low) if int(low) == int(high) else f"{int(low)}-{int(high)}"
+    raise ValueError("a port or a range such as 6443 or 8000-8999")
+
+
+def read_url(node: ScalarNode) -> str:
+    """Parse a URL as Go does."""
+    return parse_go_url(text_of(node)).text
+
+
+def format_octal(value: Any) -> Any:
+    """Format file permissions in octal."""
+    return Verbatim(f"0o{value:o}")
 
 
 @dataclass(frozen=True)

@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.core.masking import add_secrets
-from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.pem import certificate_problem, key_problem
-from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load

@@ -3,33 +3,20 @@
 import re
 from collections.abc import Iterator
 
-from talos_stacks.machinery.checks import (
-    containers,
-    host,
-    kubernetes,
-    links,
-    network,
-    routing,
-    storage,
-    system,
-    trust,
-    volumes,
-)
+from talos_stacks.machinery.checks import kubernetes, network, system, trust, volumes
 from talos_stacks.machinery.checks.cluster import check_cluster, check_cni
-from talos_stacks.machinery.checks.conflicts import check_conflicts
-from talos_stacks.machinery.checks.cross_document import check_cross_document
+from talos_stacks.machinery.checks.cross_document import check_conflicts, check_cross_document
 from talos_stacks.machinery.checks.devices import check_kubespan, check_network
 from talos_stacks.machinery.checks.machine import check_machine, machine_type
 from talos_stacks.machinery.checks.problems import Problems
 from talos_stacks.machinery.configuration import Configuration
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.releases.compatibility import SUPPORT
 from talos_stacks.machinery.releases.talos_features import checks_kubernetes_version, uses_documents
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
 
-_CHECK_MODULES = (volumes, storage, network, links, routing, system, host, containers, kubernetes, trust)
+_CHECK_MODULES = (volumes, volumes, network, network, network, system, system, system, kubernetes, trust)
 _CHECKS = {kind: check for module in _CHECK_MODULES for kind, check in module.CHECKS.items()}
 _WITH_IMAGES = (
     "KubeAPIServerConfig",

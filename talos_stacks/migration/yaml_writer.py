@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.machinery.yaml.commented import WIDTH, Annotated, Excerpt, Inline, block_lines
+from talos_stacks.machinery.yaml.editing import WIDTH, Annotated, Excerpt, Inline, block_lines
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.topology.schema import CLUSTER_KEY

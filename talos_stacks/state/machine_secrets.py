@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.core import tokens
 from talos_stacks.machinery import Bundle
-from talos_stacks.machinery.identity import certificate_expiry, issue_identity
+from talos_stacks.machinery.clients import certificate_expiry, issue_identity
 from talos_stacks.machinery.secrets import from_properties, normalize_keys
 from talos_stacks.state import StateIndex
 from talos_stacks.state.rotation import RotationState

@@ -26,7 +26,7 @@ from talos_stacks.engine.provider_credentials.credential_copies import (
 from talos_stacks.engine.provider_credentials.credentials import find_outdated
 from talos_stacks.engine.stack import PulumiError
 from talos_stacks.machinery import client_certificate, talosconfig
-from talos_stacks.machinery.authority import is_issued_by
+from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.machinery.pki import generate_talos_ca
 from talos_stacks.platforms.clients import ProxmoxLogin, ScalewayLogin, platform_client
 from talos_stacks.state import StateIndex

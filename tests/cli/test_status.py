@@ -19,7 +19,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
-from talos_stacks.machinery.releases.community_support import CommunitySupport
+from talos_stacks.machinery.releases.compatibility import CommunitySupport
 from tests.cli.machines import Commands
 from tests.cli.states import with_configs
 from tests.cli.support import ROOT

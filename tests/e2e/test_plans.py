@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from talos_stacks.machinery import generate_secrets
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.e2e.support.certificates import export_state, replace_client_certificates, talos_client_pair

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.machinery import Bundle, generate_secrets, parse_configuration
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.pki import client_certificate
 from tests.e2e.support.certificates import contains_pair, export_state, replace_client_certificates, talos_client_pair

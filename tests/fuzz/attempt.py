@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
 from talos_stacks.machinery import ConfigError as MachineryError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigProblem
 from talos_stacks.simulator.machine.configuration import ConfigRejectedError, validate_config
 from tests.leak_search import with_decodings
 

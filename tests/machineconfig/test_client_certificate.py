@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.machineconfig.client_certificate import renew_if_due
 from talos_stacks.machinery import generate_secrets
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.pki import client_certificate
 
 ISSUED = datetime(2030, 1, 1, 12, tzinfo=UTC)

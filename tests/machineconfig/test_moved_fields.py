@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_co
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
-from talos_stacks.machinery.checks.conflicts import conflicting_fields
+from talos_stacks.machinery.checks.cross_document import conflicting_fields
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1, Struct
 from talos_stacks.machinery.values import get

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.machinery import ConfigError, parse_configuration, validate
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS
 from tests.machinery.texts import has_valid_path, with_api_version
 

@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from talos_stacks.machinery import KeyPair, generate_secrets
-from talos_stacks.machinery.identity import BACKDATED, ROLES, issue_identity
+from talos_stacks.machinery.clients import BACKDATED, ROLES, issue_identity
 
 NOW = datetime(2030, 1, 1, 12, tzinfo=UTC)
 CA = generate_secrets("v1.6", now=NOW - timedelta(days=1)).os

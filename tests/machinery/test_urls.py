@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.machinery.urls import parse_go_url
+from talos_stacks.machinery.go_formats import parse_go_url
 
 NORMALIZED = {
     "https://x/a b": "https://x/a%20b",

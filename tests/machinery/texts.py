@@ -6,7 +6,7 @@ from textwrap import dedent
 from typing import Any
 
 from talos_stacks.machinery import Configuration, GenerateArgs, generate_configuration, parse_configuration
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, ListOf, MapOf, Struct, Type
 from tests.machinery.golden import BUNDLE
 from tests.versions import CONTRACT, CONTRACT_1_13, TALOS

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from talos_stacks.cli.main import main
-from talos_stacks.machinery.yaml.commented import Annotated, Inline
+from talos_stacks.machinery.yaml.editing import Annotated, Inline
 from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration import yaml_writer
 from talos_stacks.topology import stackfile

@@ -24,7 +24,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_progress, print_unmasked
 from talos_stacks.machinery import talosconfig
-from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
+from talos_stacks.machinery.clients import ROLES, ClientIdentity, issue_identity
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints

@@ -10,6 +10,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.engine import locks
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.composer import describe_lookalike, find_foreign_text, separator_hint
 from talos_stacks.machinery.yaml.emit import Verbatim, format_scalar
 from talos_stacks.machinery.yaml.load import (
     PLAIN,
@@ -23,7 +24,6 @@ from talos_stacks.machinery.yaml.load import (
     line,
     value_of,
 )
-from talos_stacks.machinery.yaml.lookalikes import describe_lookalike, find_foreign_text, separator_hint
 
 
 @contextmanager

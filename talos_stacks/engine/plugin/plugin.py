@@ -188,7 +188,7 @@ class Plugin(Provider):
 
     async def _warn_of_expiry(self, urn: str) -> None:
         """A node that rejects the certificate seems unreachable, and a refresh leaves such a node as it is."""
-        from talos_stacks.machinery.identity import certificate_expiry  # slow to import
+        from talos_stacks.machinery.clients import certificate_expiry  # slow to import
 
         with suppress(ValueError):  # The client reports a certificate that cannot be parsed.
             expiry = certificate_expiry(self._credentials.get("crt", ""))

@@ -11,8 +11,8 @@ from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.machineconfig.client_certificate import renew_if_due
-from talos_stacks.machinery.authority import is_issued_by
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
+from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.machinery.secrets import KeyPair, from_properties
 from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.state.secrets import conceal

@@ -15,8 +15,8 @@ from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machinery.component_arguments import removed_in, resources_removed_by
 from talos_stacks.machinery.releases.compatibility import SUPPORT, kubernetes_upgrade_path_error
-from talos_stacks.machinery.releases.kubernetes_removals import removed_in, resources_removed_by
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
 
 

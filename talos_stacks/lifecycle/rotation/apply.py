@@ -19,7 +19,7 @@ from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, po
 from talos_stacks.lifecycle.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.generate import Pairs
-from talos_stacks.machinery.identity import issue_identity
+from talos_stacks.machinery.clients import issue_identity
 from talos_stacks.machinery.secrets import KeyPair
 
 LIFETIME = timedelta(hours=24)

@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.arguments import managed_arguments
-from talos_stacks.machinery.checks.names import TAINT_EFFECTS, key_problem
+from talos_stacks.machinery.checks.problems import TAINT_EFFECTS, label_key_problem
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.kubelet import KUBELET_SETTINGS, has_expected_type
 from talos_stacks.machinery.values import get
@@ -142,7 +142,7 @@ def check_registration_taints(final: FinalConfig) -> Iterator[Finding]:
     for path, key, effect in taints:
         if has_placeholder(key + effect):
             continue
-        if problem := key_problem(key):
+        if problem := label_key_problem(key):
             message = f"the kubelet cannot register the node: taint key {show(key)} {problem}"
             yield final.finding(message, "fix the key", path=path)
         elif effect not in TAINT_EFFECTS:

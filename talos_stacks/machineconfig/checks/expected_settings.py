@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.talos_access import ACCESS_SOURCE, AUDIT_RULE, AUDIT_SOURCE
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
-from talos_stacks.machinery.base_multidoc import default_pod_network
+from talos_stacks.machinery.base import default_pod_network
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.addresses import Endpoint
 from talos_stacks.topology.role import ROLES

@@ -17,10 +17,9 @@ from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.decode import DecodeState, decode
 from talos_stacks.machinery.deletions import may_have_directive
-from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.patches import read_patch
-from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
 from talos_stacks.machinery.releases.talos_features import uses_hostname_document
 from talos_stacks.machinery.structure import (

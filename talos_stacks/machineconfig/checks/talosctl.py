@@ -16,7 +16,7 @@ from pathlib import Path
 from talos_stacks.findings import Finding, parse_path
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.placeholder import substitute_secrets
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigProblem
 from talos_stacks.topology.platforms import validation_mode
 
 ID = "talosctl-refuses"

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.link_settings import INTERFACES
 from talos_stacks.machineconfig.paths import all_at, leaves
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery.base import base_documents
-from talos_stacks.machinery.checks.conflicts import conflicting_fields
+from talos_stacks.machinery.checks.cross_document import conflicting_fields
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MOVED_FLAGS
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.releases.versions import Contract

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from talos_stacks.findings import Path
-from talos_stacks.machinery.checks.conflicts import conflicting_fields
+from talos_stacks.machinery.checks.cross_document import conflicting_fields
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS
 
 

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.disk_settings import DISK_TYPE_CEL, cel_comparis
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machineconfig.link_settings import as_documents, as_interfaces, bond_members, bond_settings
 from talos_stacks.machineconfig.schematic import installer_of
-from talos_stacks.machinery.base_multidoc import ANONYMOUS_AUTH
+from talos_stacks.machinery.base import ANONYMOUS_AUTH
 from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
 from talos_stacks.topology import Disk, Link, LocalVolume, Node, Site, SizedDisk, Topology
 from talos_stacks.topology.disks import SlottedDisk

@@ -1,14 +1,364 @@
-"""Check a CEL expression's syntax, identifiers and result type. The expression is never evaluated."""
+"""Check a CEL expression's syntax, identifiers and result type. The expression is never evaluated.
 
-from collections.abc import Mapping
-from functools import lru_cache, reduce
+A type is a name followed by its parameters: ``("list", ("string",))``. In an overload, a capital letter is a type
+parameter. A number is a type variable that is not inferred yet, such as the element type of an empty list.
+"""
 
-from talos_stacks.machinery.cel.declarations import DISK, LINK, MEMBER, OOM_RANKING, OOM_TRIGGER, VOLUME, Context
-from talos_stacks.machinery.cel.lexer import CelError
-from talos_stacks.machinery.cel.parser import OPTIONAL_MACROS, Expr, parse
-from talos_stacks.machinery.cel.types import BOOL, DYN, Type, TypeInference, format_type, variables_of
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache, lru_cache, reduce
+from itertools import count
+from typing import TypeAlias, Union
+
+from talos_stacks.machinery.cel.parser import OPTIONAL_MACROS, CelError, Expr, parse
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.machinery.releases.talos_features import (
+    has_firmware_version_field,
+    has_veth_field,
+    has_vrf_master_field,
+)
 from talos_stacks.machinery.releases.versions import Release
+
+# The protobuf messages of Talos resources. Each maps a type to the names of the fields that have it.
+MESSAGES = {
+    "disk": {
+        "uint": "size io_size sector_size",
+        "bool": "readonly rotational cdrom",
+        "string": "model serial modalias wwid bus_path sub_system transport dev_path pretty_size uuid firmware_version",
+        "list(string)": "secondary_disks symlinks",
+    },
+    "volume": {
+        "uint": "size sector_size io_size block_size filesystem_block_size probed_size partition_index offset",
+        "string": "name uuid label partition_uuid partition_type partition_label type device_path parent dev_path "
+        "parent_dev_path pretty_size",
+    },
+    "link": {
+        "uint": "index link_index flags mtu master_index",
+        "int": "speed_megabits type operational_state port duplex",
+        "bytes": "hardware_addr broadcast_addr permanent_addr",
+        "bool": "link_state",
+        "string": "queue_disc kind slave_kind bus_path pciid driver driver_version firmware_version product_id "
+        "vendor_id product vendor alias",
+        "list(string)": "alt_names",
+        "vlan": "vlan",
+        "bridge": "bridge_master",
+        "bond": "bond_master",
+        "wireguard": "wireguard",
+        "vrf": "vrf_master",
+        "veth": "veth",
+    },
+    "vlan": {"uint": "vid", "int": "protocol"},
+    "vrf": {"int": "table"},
+    "veth": {"string": "peer_name"},
+    "bridge": {"stp": "stp", "bridge_vlan": "vlan"},
+    "stp": {"bool": "enabled"},
+    "bridge_vlan": {"bool": "filtering_enabled"},
+    "bond": {
+        "int": "mode hash_policy lacp_rate arp_validate arp_all_targets primary_reselect fail_over_mac ad_select "
+        "adlacp_active",
+        "uint": "primary_index mii_mon up_delay down_delay arp_interval resend_igmp min_links lp_interval "
+        "packets_per_slave num_peer_notif tlb_dynamic_lb all_slaves_active ad_actor_sys_prio ad_user_port_key "
+        "peer_notify_delay missed_max",
+        "bool": "use_carrier",
+        "list(address)": "arpip_targets nsip6_targets",
+    },
+    "wireguard": {"string": "private_key public_key", "int": "listen_port firewall_mark", "list(peer)": "peers"},
+    "peer": {
+        "string": "public_key preshared_key endpoint",
+        "duration": "persistent_keepalive_interval",
+        "list(address)": "allowed_ips",
+    },
+    "address": {},
+}
+# The fields that only some releases have.
+OPTIONAL_FIELDS = {
+    ("link", "vrf_master"): has_vrf_master_field,
+    ("link", "veth"): has_veth_field,
+    ("disk", "firmware_version"): has_firmware_version_field,
+}
+
+# The overloads of each operator and function. A leading dot marks a method, whose receiver is the first argument.
+FUNCTIONS = """
+!: (bool) bool
+-: (int) int, (double) double
+&& ||: (bool, bool) bool
+?: (bool, A, A) A
+== !=: (A, A) bool
+< <= > >=: (bool, bool) bool, (int, int) bool, (uint, uint) bool, (double, double) bool, (string, string) bool, \
+(bytes, bytes) bool, (timestamp, timestamp) bool, (duration, duration) bool
+in: (A, list(A)) bool, (A, map(A, B)) bool
++: (int, int) int, (uint, uint) uint, (double, double) double, (string, string) string, (bytes, bytes) bytes, \
+(list(A), list(A)) list(A), (duration, duration) duration, (duration, timestamp) timestamp, \
+(timestamp, duration) timestamp
+--: (int, int) int, (uint, uint) uint, (double, double) double, (duration, duration) duration, \
+(timestamp, timestamp) duration, (timestamp, duration) timestamp
+* /: (int, int) int, (uint, uint) uint, (double, double) double
+%: (int, int) int, (uint, uint) uint
+[]: (list(A), int) A, (map(A, B), A) B
+bool: (bool) bool, (string) bool
+bytes: (bytes) bytes, (string) bytes
+double: (double) double, (int) double, (uint) double, (string) double
+duration: (duration) duration, (int) duration, (string) duration
+dyn: (A) dyn
+int: (int) int, (double) int, (duration) int, (string) int, (timestamp) int, (uint) int
+string: (string) string, (bool) string, (bytes) string, (double) string, (duration) string, (int) string, \
+(timestamp) string, (uint) string
+timestamp: (timestamp) timestamp, (int) timestamp, (string) timestamp
+type: (A) type(A)
+uint: (uint) uint, (double) uint, (int) uint, (string) uint
+size .size: (string) int, (bytes) int, (list(A)) int, (map(A, B)) int
+matches .matches .contains .endsWith .startsWith: (string, string) bool
+.getDate .getDayOfMonth .getDayOfWeek .getDayOfYear .getFullYear .getMonth: (timestamp) int, (timestamp, string) int
+.getHours .getMilliseconds .getMinutes .getSeconds: (timestamp) int, (timestamp, string) int, (duration) int
+"""
+OPTIONAL = """
+[?]: (list(A), int) optional(A), (map(A, B), A) optional(B), (optional(list(A)), int) optional(A), \
+(optional(map(A, B)), A) optional(B)
+[]: (optional(list(A)), int) optional(A), (optional(map(A, B)), A) optional(B)
+optional.of optional.ofNonZeroValue: (A) optional(A)
+optional.none: () optional(A)
+.hasValue: (optional(A)) bool
+.value: (optional(A)) A
+.or: (optional(A), optional(A)) optional(A)
+.orValue: (optional(A), A) A
+optional.unwrap .unwrapOpt: (list(optional(A))) list(A)
+.first .last: (list(A)) optional(A)
+"""
+_GLOB = "glob: (string, string) bool\n"
+_UNITS = {"uint": "KiB MiB GiB TiB PiB EiB kB MB GB TB PB EB"}
+_CLASSES = {"int": "Besteffort Burstable Guaranteed Podruntime System"}
+
+
+@dataclass(frozen=True, eq=False)
+class Context:
+    """A CEL environment: variables, functions and the required result type. ``optional`` enables the ``?`` syntax."""
+
+    names: tuple[Mapping[str, str], ...]
+    functions: str = FUNCTIONS
+    result: str = "bool"
+    optional: bool = False
+
+
+_PRESSURE = [f"memory_{kind}_{span}" for kind in ("some", "full") for span in ("avg10", "avg60", "avg300", "total")]
+_USAGE = ["memory_current", "memory_peak", "memory_max"]
+DISK = Context(({"disk": "disk", "bool": "system_disk"}, _UNITS), FUNCTIONS + _GLOB)
+VOLUME = Context(({"volume": "volume", "disk": "disk"}, _UNITS))
+MEMBER = Context(
+    ({"volume": "volume", "disk": "disk", "string": "volume_id", "bool": "system_disk"}, _UNITS), FUNCTIONS + _GLOB
+)
+LINK = Context(({"link": "link"},), f"{FUNCTIONS}{_GLOB}mac: (bytes) string\n")
+OOM_TRIGGER = Context(
+    (
+        {
+            "double": " ".join(f"{base} d_{base}" for base in _PRESSURE),
+            "map(int, double)": " ".join(f"qos_{base} d_qos_{base}" for base in (*_PRESSURE, *_USAGE)),
+            "duration": "time_since_trigger",
+        },
+        _UNITS,
+        _CLASSES,
+    ),
+    f"{FUNCTIONS}{OPTIONAL}multiply_qos_vectors: (map(dyn, double), map(dyn, double)) double\n",
+    optional=True,
+)
+OOM_RANKING = Context(
+    ({"optional(uint)": " ".join(_USAGE), "string": "path", "int": "class"}, _UNITS, _CLASSES),
+    FUNCTIONS + OPTIONAL,
+    "double",
+    optional=True,
+)
+
+
+Type: TypeAlias = tuple[Union[str, "Type"], ...]
+Overload: TypeAlias = tuple[tuple[Type, ...], Type]
+DYN: Type = ("dyn",)
+BOOL: Type = ("bool",)
+_NULLABLE = frozenset(("null", "dyn", "optional", "duration", "timestamp", *MESSAGES))
+_TOKEN = re.compile(r"\w+|[(),]")
+
+
+@lru_cache(maxsize=1024)
+def parse_type(text: str) -> Type:
+    """Parse a type such as ``map(int, list(A))``."""
+    parsed, _ = _parse(_TOKEN.findall(text), 0)
+    return parsed
+
+
+def _parse(tokens: list[str], position: int) -> tuple[Type, int]:
+    name, position = tokens[position], position + 1
+    parts: list[Type] = []
+    if tokens[position : position + 1] == ["("]:
+        while tokens[position] != ")":
+            part, position = _parse(tokens, position + 1)
+            parts.append(part)
+        position += 1
+    return (name, *parts), position
+
+
+def format_type(kind: Type) -> str:
+    """Format a type for messages."""
+    if _is_type_variable(kind):
+        return "dyn"
+    inner = ", ".join(map(format_type, _parameters(kind)))
+    return f"{kind[0]}({inner})" if inner else str(kind[0])
+
+
+@cache
+def variables_of(context: Context) -> Mapping[str, Type]:
+    """Return the variables of a context with their types."""
+    return {
+        name: parse_type(kind) for group in context.names for kind, names in group.items() for name in names.split()
+    }
+
+
+@cache
+def fields_of(message: str) -> Mapping[str, Type]:
+    """Return the fields of a message with their types."""
+    return {name: parse_type(kind) for kind, names in MESSAGES[message].items() for name in names.split()}
+
+
+@cache
+def overloads_of(context: Context) -> Mapping[str, Sequence[Overload]]:
+    """Return the overloads of each operator and function in a context."""
+    overloads: dict[str, list[Overload]] = {}
+    for row in context.functions.strip().splitlines():
+        names, _, signatures = row.partition(": ")
+        for signature in re.split(r", (?=\()", signatures):
+            for name in names.split():
+                overloads.setdefault(name, []).append(_signature(signature))
+    return overloads
+
+
+def _signature(text: str) -> Overload:
+    arguments, position = _parse(["x", *_TOKEN.findall(text)], 0) if not text.startswith("()") else (("x",), 3)
+    rest = _TOKEN.findall(text)[position - 1 :]
+    return tuple(_parameters(arguments)), _parse(rest, 0)[0]
+
+
+class TypeInference:
+    """The type inference state for one expression."""
+
+    def __init__(self, context: Context, release: Release) -> None:
+        self._context = context
+        self._release = release
+        self._bindings: dict[Type, Type] = {}
+        self._numbers = count()
+
+    def new_variable(self) -> Type:
+        """Return a new type variable."""
+        return (str(next(self._numbers)),)
+
+    def resolve(self, kind: Type) -> Type:
+        """Return a type with all inferred type variables substituted."""
+        if kind in self._bindings:
+            return self.resolve(self._bindings[kind])
+        return (kind[0], *(self.resolve(part) for part in kind[1:] if not isinstance(part, str)))
+
+    def call(self, name: str, arguments: Sequence[Type]) -> Type:
+        """Return the result type of an operator or function. Raises ValueError if no overload matches."""
+        overloads = overloads_of(self._context).get(name)
+        if overloads is None:
+            raise ValueError(f"unknown function {name.removeprefix('.')}")
+        result_type: Type | None = None
+        for parameters, result in overloads:
+            saved_bindings = dict(self._bindings)
+            type_parameters: dict[str, Type] = {}
+            if len(parameters) == len(arguments) and all(
+                self.unify(argument, self._instantiate(kind, type_parameters))
+                for kind, argument in zip(parameters, arguments, strict=True)
+            ):
+                candidate = self.resolve(self._instantiate(result, type_parameters))
+                result_type = candidate if result_type in (None, candidate) else DYN
+            else:
+                self._bindings = saved_bindings
+        if result_type is None:
+            raise ValueError(
+                _no_overload_message(name, [format_type(self.resolve(argument)) for argument in arguments])
+            )
+        return result_type
+
+    def _instantiate(self, kind: Type, type_parameters: dict[str, Type]) -> Type:
+        name = kind[0]
+        if isinstance(name, str) and len(name) == 1 and name.isupper():
+            return type_parameters.setdefault(name, self.new_variable())
+        return (name, *(self._instantiate(part, type_parameters) for part in kind[1:] if not isinstance(part, str)))
+
+    def unify(self, left: Type, right: Type) -> bool:
+        """Return whether two types are compatible, and bind their type variables accordingly."""
+        left, right = self._bindings.get(left, left), self._bindings.get(right, right)
+        if left == right:
+            return True
+        for kind, other in ((right, left), (left, right)):
+            if _is_type_variable(kind):
+                self._bindings[kind] = other
+                return True
+        if "dyn" in (left[0], right[0]):
+            return True
+        if "null" in (left[0], right[0]):
+            return {left[0], right[0]} <= _NULLABLE
+        if left[0] != right[0] or len(left) != len(right):
+            return False
+        return left[0] == "type" or all(map(self.unify, _parameters(left), _parameters(right)))
+
+    def common_type(self, kinds: Sequence[Type]) -> Type:
+        """Return the common type of the elements of a list or map literal."""
+        common = self.new_variable() if not kinds else kinds[0]
+        for kind in kinds[1:]:
+            common = (
+                (common if common[0] == "dyn" else kind if kind[0] == "dyn" else common)
+                if self.unify(common, kind)
+                else DYN
+            )
+        return self.resolve(common)
+
+    def field_type(self, target: Type, name: str) -> Type:
+        """Return the type of a field. Raises ValueError if the field does not exist."""
+        target = self.resolve(target)
+        if target[0] == "optional":
+            inner = self.field_type(next(_parameters(target)), name)
+            return inner if inner[0] == "optional" else ("optional", inner)
+        if isinstance(target[0], str) and target[0] in MESSAGES:
+            is_present = OPTIONAL_FIELDS.get((target[0], name))
+            if name not in fields_of(target[0]) or (is_present and not is_present(self._release)):
+                raise ValueError(f"{target[0]} has no field {name}")
+            return fields_of(target[0])[name]
+        if target[0] == "map":
+            return list(_parameters(target))[1]
+        if target[0] == "dyn" or _is_type_variable(target):
+            return DYN
+        raise ValueError(f"{format_type(target)} has no field {name}")
+
+    def iteration_type(self, target: Type) -> Type:
+        """Return the type of a macro's iteration variable. Raises ValueError if the target is not iterable."""
+        target = self.resolve(target)
+        if target[0] in ("list", "map"):
+            return next(_parameters(target))
+        if target[0] == "dyn" or _is_type_variable(target):
+            return DYN
+        raise ValueError(f"{format_type(target)} is not iterable")
+
+
+def _is_type_variable(kind: Type) -> bool:
+    return isinstance(kind[0], str) and kind[0].isdecimal()
+
+
+def _parameters(kind: Type) -> Iterator[Type]:
+    return (part for part in kind[1:] if not isinstance(part, str))
+
+
+def _no_overload_message(name: str, arguments: list[str]) -> str:
+    symbol = {"--": "-"}.get(name, name)
+    if name == "?":
+        return f"invalid conditional: {arguments[0]} ? {arguments[1]} : {arguments[2]}"
+    if name.startswith("["):
+        return f"{arguments[0]} cannot be indexed by {arguments[1]}"
+    if name.startswith("."):
+        return f"{arguments[0]} has no method {name[1:]}({', '.join(arguments[1:])})"
+    if name.isalpha() and name != "in":
+        return f"{name} does not accept ({', '.join(arguments)})"
+    terms = [arguments[0], symbol, arguments[1]] if len(arguments) > 1 else [symbol, *arguments]
+    return f"{' '.join(terms)} is not defined"
+
 
 __all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
 

@@ -8,8 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from talos_stacks.core.limits import SELECTOR_STEPS
-from talos_stacks.machinery.cel.lexer import CelError
-from talos_stacks.machinery.cel.parser import Expr, parse_selector
+from talos_stacks.machinery.cel.parser import CelError, Expr, parse_selector
 from talos_stacks.machinery.go_formats import matches_glob
 
 UNITS = {

@@ -1,10 +1,9 @@
 """Validate the ``cluster`` section of the v1alpha1 document."""
 
-from talos_stacks.machinery.checks.names import is_dns_name
-from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_filter
+from talos_stacks.machinery.checks.problems import Problems, Values, is_dns_name, is_subnet_filter
 from talos_stacks.machinery.generate import host_problem
+from talos_stacks.machinery.go_formats import parse_go_url
 from talos_stacks.machinery.releases.talos_features import uses_documents
-from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
 
 _ETCD = ("cluster", "etcd")

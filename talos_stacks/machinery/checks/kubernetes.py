@@ -3,12 +3,12 @@
 from collections.abc import Callable
 from ipaddress import ip_network
 
-from talos_stacks.machinery.checks import names
+from talos_stacks.machinery.checks import problems as names
 from talos_stacks.machinery.checks.cluster import check_resources
 from talos_stacks.machinery.checks.machine import check_kubelet_fields, check_node_subnets
 from talos_stacks.machinery.checks.problems import Problems, Values, require_fields
 from talos_stacks.machinery.generate import host_problem
-from talos_stacks.machinery.urls import parse_go_url
+from talos_stacks.machinery.go_formats import parse_go_url
 from talos_stacks.machinery.values import get
 
 # Subnet limits in bits: minimum host bits, maximum host bits for services, and maximum node bits for pods.

@@ -1,7 +1,8 @@
-"""Compatible versions and upgrade paths of Talos, Kubernetes and etcd."""
+"""Compatible versions, upgrade paths and community support of Talos, Kubernetes and etcd."""
 
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, timedelta
+from enum import StrEnum
 
 from talos_stacks.machinery.releases.versions import Contract, Version, parse_tag
 
@@ -215,3 +216,26 @@ def kubeadm_etcd_error(talos: Version, kubernetes: Version) -> tuple[str, str] |
     compatible = [contract for contract, etcd in ETCD.items() if not etcd_join_error(running, etcd)]
     message = f"has etcd {joining}, which {reason} (kubeadm's default for Kubernetes {kubernetes})"
     return message, f"use Talos {compatible[-1]} for the migration, or waive this check if another etcd version runs"
+
+
+RELEASE_INTERVAL = timedelta(days=150)
+"""Longer than the time between any two minor versions in ``RELEASE_DATES``."""
+
+
+class CommunitySupport(StrEnum):
+    """The state of a minor version's support. Only an end that this release of talos-stacks knows of is certain."""
+
+    ACTIVE = "active"
+    PROBABLY_ENDED = "probably-ended"
+    ENDED = "ended"
+
+
+def community_support(talos: Contract, today: date) -> CommunitySupport:
+    """Return the state on a day. Minor versions after the newest known one are assumed to follow regularly."""
+    latest = max(RELEASE_DATES)
+    if talos < latest:
+        return CommunitySupport.ENDED
+    intervals = talos.minor - latest.minor + 1
+    if today > RELEASE_DATES[latest] + intervals * RELEASE_INTERVAL:
+        return CommunitySupport.PROBABLY_ENDED
+    return CommunitySupport.ACTIVE

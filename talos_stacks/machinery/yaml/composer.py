@@ -1,6 +1,7 @@
 """Compose YAML nodes as Talos's parser does. Uses libyaml, and falls back to pure Python where libyaml is stricter."""
 
 import re
+import unicodedata
 from copy import copy
 from functools import lru_cache
 from typing import Any
@@ -8,11 +9,53 @@ from typing import Any
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from talos_stacks.machinery.errors import ConfigError, YamlSyntaxError
-from talos_stacks.machinery.problems import ConfigProblem
-from talos_stacks.machinery.yaml.limits import MAX_DEPTH, check_depth, check_entries, check_size, line
-from talos_stacks.machinery.yaml.lookalikes import describe_lookalike
-from talos_stacks.machinery.yaml.resolve import PLAIN, STRING
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem, YamlSyntaxError
+from talos_stacks.machinery.yaml.resolve import MAX_DEPTH, PLAIN, STRING, check_depth, check_entries, check_size, line
+
+_SPACES = "[\u00a0\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]"
+_LOOKALIKE = re.compile(f"^ *(\t)|({_SPACES})")
+_FOREIGN_TEXT = {
+    r"^```": "``` is a Markdown code fence, which is not part of the data; delete its lines",
+    r"^(<{7} |={7}$|>{7} )": "the line is a Git conflict marker; resolve the conflict, and delete its markers",
+    r"^ *[\u00a0\u2000-\u200b\u202f\u3000]": (
+        "the line is indented with no-break or other special spaces, as in text from a web page; use ordinary spaces"
+    ),
+}
+"""Lines that merging or pasting leaves in a file. The parser often fails only further down, and for another reason."""
+
+
+def find_foreign_text(text: str) -> ConfigProblem | None:
+    """Return a line that merging or pasting has left in a text that cannot be parsed. The problem quotes nothing."""
+    for pattern, message in _FOREIGN_TEXT.items():
+        if found := re.search(pattern, text, re.MULTILINE):
+            return ConfigProblem(message, line=text.count("\n", 0, found.start()) + 1)
+    return None
+
+
+def separator_hint(value: object) -> str:
+    """Return the fix for a string that would be a map or a list with an ordinary space, or "" for any other value."""
+    match = re.search(f"(:|^-)({_SPACES})", value) if isinstance(value, str) else None
+    return f'replace the {_describe(match[2])}, after "{match[1]}" with an ordinary space' if match else ""
+
+
+def _describe(character: str) -> str:
+    return f"U+{ord(character):04X}, {unicodedata.name(character).lower()}"
+
+
+def describe_lookalike(text: str, line: int) -> str:
+    """Return a remark to append to the error at ``line`` (from 1), or "" if there is no such character.
+
+    The parser takes the character for part of a word, so it often fails only on the next line that has content.
+    """
+    lines = list(enumerate(text.split("\n")[:line], start=1))
+    earlier = [(number, content) for number, content in lines[: line - 1] if content.strip(" \r")[:1] not in ("", "#")]
+    for number, content in (*lines[line - 1 :], *earlier[-1:]):
+        if match := _LOOKALIKE.search(content):
+            if match[1]:
+                return f" (line {number} is indented with a tab; use spaces)"
+            return f" (line {number} has {_describe(match[2])}; retype the spaces on that line)"
+    return ""
+
 
 _ALIAS = "alias"
 _SLASH = re.compile(r"(?<!\\)(?:\\\\)*\\/")

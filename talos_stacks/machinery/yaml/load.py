@@ -11,13 +11,20 @@ from typing import Any
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from talos_stacks.findings import Path
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.values import NonStringKeyMap
 from talos_stacks.machinery.yaml.composer import alias_of, compose
 from talos_stacks.machinery.yaml.emit import Verbatim, format_scalar
-from talos_stacks.machinery.yaml.limits import line, node_error
-from talos_stacks.machinery.yaml.resolve import PLAIN, STRING, is_null, resolve_scalar, scalar_value, text_of
+from talos_stacks.machinery.yaml.resolve import (
+    PLAIN,
+    STRING,
+    is_null,
+    line,
+    node_error,
+    resolve_scalar,
+    scalar_value,
+    text_of,
+)
 
 __all__ = [
     "PLAIN",

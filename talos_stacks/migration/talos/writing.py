@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.embedded_yaml import has_only_yaml_characters
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.redaction import may_be_secret
 from talos_stacks.machinery.structure import Scalar, Struct
-from talos_stacks.machinery.yaml.commented import Annotated, Inline, annotate
+from talos_stacks.machinery.yaml.editing import Annotated, Inline, annotate
 from talos_stacks.machinery.yaml.spans import Comments, Span
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.talos.derive_patches import patch_of, type_at

@@ -11,11 +11,11 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.machinery.encode import with_sorted_keys
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS, OLDEST_TALOS, SUPPORT
 from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.machinery.yaml.emit import dump
-from talos_stacks.machinery.yaml.key_order import with_sorted_keys
 from talos_stacks.machinery.yaml.load import load
 
 OFFICIAL_EXTENSIONS = frozenset(

@@ -7,9 +7,9 @@ from typing import Any, TypeAlias
 
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding, Location, Path, show
+from talos_stacks.machinery.yaml.composer import separator_hint
 from talos_stacks.machinery.yaml.entries import parse_entries
-from talos_stacks.machinery.yaml.limits import MAX_NODES
-from talos_stacks.machinery.yaml.lookalikes import separator_hint
+from talos_stacks.machinery.yaml.resolve import MAX_NODES
 from talos_stacks.project import PROJECT
 from talos_stacks.project.shared_files import MAX_BYTES, SharedFileError, normalize_name
 from talos_stacks.topology.introspection import EXTENDS, KeyTree

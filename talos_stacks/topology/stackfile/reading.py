@@ -11,8 +11,7 @@ from typing import Any
 from talos_stacks import findings
 from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Location, nearest
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.project import PROJECT, ignored_stack_files, stack_names
 from talos_stacks.project.key_readers import reads_config_key

@@ -13,8 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location, Path
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import ConfigProblem
+from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.yaml.composer import compose_shared
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, ScalarNode, SequenceNode, scalar_value

@@ -11,7 +11,7 @@ from talos_stacks.components.state.cert_renewal import CertRenewal
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import client_certificate, generate_secrets
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.state import SIGNATURE_KEY
 from talos_stacks.state.properties import CA_KINDS

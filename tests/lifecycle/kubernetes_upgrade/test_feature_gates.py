@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.talos.kubernetes_images import arguments
-from talos_stacks.machinery.releases.kubernetes_removals import removed_in
+from talos_stacks.machinery.component_arguments import removed_in
 from talos_stacks.machinery.releases.versions import Contract
 
 

@@ -5,13 +5,14 @@ from itertools import pairwise
 
 import pytest
 
-from talos_stacks.machinery.releases.community_support import RELEASE_INTERVAL, community_support
 from talos_stacks.machinery.releases.compatibility import (
     DEFAULT_TALOS,
     NEWEST_TALOS,
     NEXT_TALOS,
     RELEASE_DATES,
+    RELEASE_INTERVAL,
     SUPPORT,
+    community_support,
 )
 from talos_stacks.machinery.releases.versions import Contract
 

@@ -3,8 +3,7 @@
 import pytest
 
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.yaml.entries import parse_entries
-from talos_stacks.machinery.yaml.indentation import indentation_error
+from talos_stacks.machinery.yaml.entries import indentation_error, parse_entries
 
 MISALIGNED = "the indentation does not match the lines above"
 

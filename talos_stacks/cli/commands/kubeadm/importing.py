@@ -16,8 +16,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.core import limits, terminal_clock
 from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
-from talos_stacks.machinery.authority import describe_ca
-from talos_stacks.machinery.importing import SecretsImportError
+from talos_stacks.machinery.importing import SecretsImportError, describe_ca
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki, pack
 from talos_stacks.migration.secrets_source import pki_files

@@ -8,7 +8,7 @@ from pathlib import Path
 from talos_stacks.clients.talos import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.machinery import Bundle
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.pem import convert_key, read_key
 
 _KEYS: Mapping[str, str] = {

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.login.kubectl import ACCESS_HINT, Kubectl, Reques
 from talos_stacks.cli.errors import CliError
 from talos_stacks.findings import join_names
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology.talos_access import CONFIG_MAP, NAMESPACE, TALOS_ROLES, account_name
 

@@ -23,7 +23,7 @@ from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.state.own_program import lacks_cluster

@@ -6,8 +6,7 @@ from datetime import date
 
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.node_status import NodeReport
-from talos_stacks.machinery.releases.community_support import CommunitySupport, community_support
-from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, CommunitySupport, community_support
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
 
 _GUIDE = "docs/reference/versions.md#community-support"
