@@ -1,60 +1,53 @@
 """Build a node's final machine config from its patches and placeholder secrets, for checks that need all of it."""
 
 import re
-from collections.abc import Callable
-from collections.abc import Collection
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import replace
-from functools import cached_property
-from functools import lru_cache
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property, lru_cache
 from typing import Any
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Location
-from talos_stacks.machineconfig.contracts.parts import kept_fields
-from talos_stacks.machineconfig.contracts.parts import kept_kinds
+
+from talos_stacks.findings import Finding, Location
+from talos_stacks.machineconfig.contracts.parts import kept_fields, kept_kinds
 from talos_stacks.machineconfig.diff import parse_documents
-from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.model import project_path
-from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.paths import Documents
-from talos_stacks.machineconfig.paths import Path
-from talos_stacks.machineconfig.paths import all_at
-from talos_stacks.machineconfig.paths import leaves
-from talos_stacks.machineconfig.paths import locate_field
-from talos_stacks.machineconfig.paths import title_of
-from talos_stacks.machineconfig.paths import value_at
-from talos_stacks.machineconfig.paths import values_by_title
-from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.placeholder import placeholder
-from talos_stacks.machineconfig.placeholder import placeholder_bundle
-from talos_stacks.machineconfig.placeholder import placeholders_like
-from talos_stacks.machineconfig.placeholder import replace_secret_scalars
-from talos_stacks.machineconfig.placeholder import secrets_in
-from talos_stacks.machineconfig.provenance.origins import Origins
-from talos_stacks.machineconfig.provenance.origins import trace_origins
+from talos_stacks.machineconfig.model import Patch, project_path
+from talos_stacks.machineconfig.paths import (
+    MAIN,
+    Documents,
+    Path,
+    all_at,
+    leaves,
+    locate_field,
+    title_of,
+    value_at,
+    values_by_title,
+)
+from talos_stacks.machineconfig.placeholder import (
+    has_placeholder,
+    placeholder,
+    placeholder_bundle,
+    placeholders_like,
+    replace_secret_scalars,
+    secrets_in,
+)
+from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.templates.context import NodeFacts
-from talos_stacks.machinery import Bundle
-from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery import Configuration
-from talos_stacks.machinery import GenerateArgs
-from talos_stacks.machinery import KeyPair
-from talos_stacks.machinery import generate_configuration
-from talos_stacks.machinery import validate
+from talos_stacks.machinery import (
+    Bundle,
+    ConfigError,
+    Configuration,
+    GenerateArgs,
+    KeyPair,
+    generate_configuration,
+    validate,
+)
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.machinery.generate import generate_sections
-from talos_stacks.machinery.structure import Scalar
-from talos_stacks.machinery.structure import Type
-from talos_stacks.machinery.yaml.load import ScalarNode
-from talos_stacks.machinery.yaml.load import load
-from talos_stacks.machinery.yaml.spans import read_spans
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms import validation_mode
 from talos_stacks.machinery.errors import ConfigProblem
+from talos_stacks.machinery.generate import generate_sections
+from talos_stacks.machinery.structure import Scalar, Type
+from talos_stacks.machinery.yaml.load import ScalarNode, load
+from talos_stacks.machinery.yaml.spans import read_spans
+from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.platforms import validation_mode
 
 _COMPONENTS = ("apiServer", "controllerManager", "scheduler", "proxy")
 

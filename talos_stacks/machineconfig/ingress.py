@@ -1,29 +1,23 @@
 """The ingress rules of a node, for the Talos firewall and for OpenStack: which subnets may connect to which ports."""
 
-from collections.abc import Collection
-from collections.abc import Iterable
-from collections.abc import Iterator
-from dataclasses import dataclass
-from dataclasses import field
-from ipaddress import IPv4Network
-from ipaddress import IPv6Network
-from ipaddress import ip_network
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass, field
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal
-from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.machineconfig.cilium import GENEVE_PORT
-from talos_stacks.machineconfig.cilium import HEALTH_PORT
-from talos_stacks.machineconfig.cilium import HUBBLE_PORT
-from talos_stacks.machineconfig.cilium import VXLAN_PORT
-from talos_stacks.machineconfig.cilium import WIREGUARD_PORT
-from talos_stacks.machineconfig.cilium import CiliumSettings
-from talos_stacks.machineconfig.cilium import Port
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from talos_stacks.topology.access import port_range
-from talos_stacks.topology.access import resolve_names
-from talos_stacks.topology.network import ClusterNetwork
-from talos_stacks.topology.network import CniPorts
+
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.machineconfig.cilium import (
+    GENEVE_PORT,
+    HEALTH_PORT,
+    HUBBLE_PORT,
+    VXLAN_PORT,
+    WIREGUARD_PORT,
+    CiliumSettings,
+    Port,
+)
+from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.access import port_range, resolve_names
+from talos_stacks.topology.network import ClusterNetwork, CniPorts
 from talos_stacks.topology.settings import Firewall
 
 CNI_CHANGE = "cni-change"

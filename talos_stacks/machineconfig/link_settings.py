@@ -1,20 +1,14 @@
 """Read and write the links of a machine config, whether they are entries of machine.network.interfaces or documents."""
 
 import json
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from ipaddress import IPv4Interface
-from ipaddress import IPv6Interface
-from ipaddress import ip_interface
+from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 from typing import Any
+
 from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Node
-from talos_stacks.topology.links import vlan_name
-from talos_stacks.topology.links import Addressed
-from talos_stacks.topology.links import Bond
-from talos_stacks.topology.links import OtherLink
-from talos_stacks.topology.links import SelectedPort
+from talos_stacks.topology.links import Addressed, Bond, OtherLink, SelectedPort, vlan_name
 
 INTERFACES = ("machine", "network", "interfaces")
 _ADDRESSED_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "DummyLinkConfig", "WireguardConfig")

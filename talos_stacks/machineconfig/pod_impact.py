@@ -12,25 +12,19 @@ node's old and new config, and stays quiet about a change that only gives pods m
 """
 
 import re
-from collections.abc import Callable
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
-from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.core.ports import TALOS_API_PORT
+
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.firewall import DEFAULT_ACTION_KIND
-from talos_stacks.machineconfig.firewall import NetworkRule
-from talos_stacks.machineconfig.firewall import RuleSet
-from talos_stacks.machineconfig.firewall import network_span
+from talos_stacks.machineconfig.firewall import DEFAULT_ACTION_KIND, NetworkRule, RuleSet, network_span
 from talos_stacks.machineconfig.immutable_fields import location_of_change
-from talos_stacks.machineconfig.paths import ConfigPath
-from talos_stacks.machineconfig.paths import kind_of
-from talos_stacks.machineconfig.paths import values_by_title
+from talos_stacks.machineconfig.paths import ConfigPath, kind_of, values_by_title
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.role import ROLE_ANNOTATION
+
 
 @dataclass(frozen=True)
 class PodImpact:

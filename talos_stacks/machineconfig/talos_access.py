@@ -6,23 +6,18 @@ repeat an entry. It replaces the audit policy as a whole, and the first matching
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
+
 from talos_stacks.machineconfig.contracts.parts import part_of
-from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.final_config import build_shared_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.paths import Path
+from talos_stacks.machineconfig.paths import MAIN, Path
+from talos_stacks.machinery.base import AUDIT_POLICY
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.values import get
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.talos_access import NAMESPACE
-from talos_stacks.machinery.base import AUDIT_POLICY
-from talos_stacks.machineconfig.checks.talos_access_sections import ACCESS_SOURCE
-from talos_stacks.machineconfig.checks.talos_access_sections import AUDIT_SOURCE
 
 ACCESS_SOURCE, AUDIT_SOURCE = "generated/talos-access.yaml", "generated/talos-access-audit.yaml"
 AUDIT_RULE = {

@@ -1,17 +1,14 @@
 """Read rotated secrets from the Pulumi state: the newest values, and the progress of their rollout."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Any
+
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.machinery import Bundle
-from talos_stacks.machinery import KeyPair
-from talos_stacks.state.properties import CA_KINDS
-from talos_stacks.state.properties import KINDS
+from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.clients import issue_identity
+from talos_stacks.state.properties import CA_KINDS, KINDS
 
 _LIFETIME = timedelta(hours=1)
 

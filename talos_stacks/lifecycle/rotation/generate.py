@@ -1,21 +1,21 @@
 """Generate new CAs and bootstrap tokens, and admin client certificates from the newest CAs."""
 
 from collections.abc import Mapping
-from dataclasses import asdict
-from dataclasses import dataclass
-from datetime import UTC
-from datetime import datetime
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
 from typing import Any
+
 from talos_stacks.lifecycle.rotation.spec import existing_secrets
-from talos_stacks.machinery.pki import CLIENT_LIFETIME
-from talos_stacks.machinery.pki import client_certificate
-from talos_stacks.machinery.pki import generate_kubernetes_ca
-from talos_stacks.machinery.pki import generate_talos_ca
-from talos_stacks.machinery.pki import new_token
-from talos_stacks.machinery.secrets import KeyPair
-from talos_stacks.state.properties import CA_KINDS
-from talos_stacks.state.properties import TOKEN
 from talos_stacks.machinery.clients import issue_identity
+from talos_stacks.machinery.pki import (
+    CLIENT_LIFETIME,
+    client_certificate,
+    generate_kubernetes_ca,
+    generate_talos_ca,
+    new_token,
+)
+from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.state.properties import CA_KINDS, TOKEN
 
 Pairs = tuple[KeyPair, ...]
 """The CAs of one kind, oldest first."""

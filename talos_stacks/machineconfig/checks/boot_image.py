@@ -3,13 +3,11 @@
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from talos_stacks.findings import Finding
-from talos_stacks.findings import join_names
+
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
-from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
-from talos_stacks.machinery.releases.compatibility import defects_of
+from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, defects_of
 from talos_stacks.topology.images import EXTENSIONS
 
 _FROM_RELEASE_TABLES = ("argument-conflict", "etcd-image", "own-argument")

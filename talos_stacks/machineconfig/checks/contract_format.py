@@ -1,46 +1,34 @@
 """Check that patches use v1alpha1 fields or their replacement documents, as the contract requires, and never both."""
 
 import re
-from collections.abc import Callable
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Path
-from talos_stacks.findings import format_path
-from talos_stacks.findings import join_names
+
+from talos_stacks.findings import Finding, Path, format_path, join_names
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
-from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.checks.node_patches import PatchPart
-from talos_stacks.machineconfig.contracts.parts import kept_kinds
-from talos_stacks.machineconfig.contracts.parts import part_of
-from talos_stacks.machineconfig.documents import PATCH
-from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.machineconfig.documents import deletes_document
-from talos_stacks.machineconfig.documents import only_deletes
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
+from talos_stacks.machineconfig.contracts.parts import kept_kinds, part_of
+from talos_stacks.machineconfig.documents import PATCH, Entry, deletes_document, only_deletes
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
-from talos_stacks.machineconfig.layers import is_imported_patch
-from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
-from talos_stacks.machineconfig.link_settings import LINK_KINDS
+from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, is_imported_patch
+from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY, LINK_KINDS
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
-from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS, conflicting_fields
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
-from talos_stacks.machinery.fields import FIELD_MAPPINGS
-from talos_stacks.machinery.fields import v1alpha1_field_of
-from talos_stacks.machinery.moved_fields import AUTHENTICATION
-from talos_stacks.machinery.moved_fields import MOVED_FIELDS
-from talos_stacks.machinery.moved_fields import MOVED_FLAGS
-from talos_stacks.machinery.moved_fields import OPTIONAL_KINDS
-from talos_stacks.machinery.moved_fields import SIGNING_ALGORITHMS
-from talos_stacks.machinery.moved_fields import MovedField
+from talos_stacks.machinery.fields import FIELD_MAPPINGS, v1alpha1_field_of
+from talos_stacks.machinery.moved_fields import (
+    AUTHENTICATION,
+    MOVED_FIELDS,
+    MOVED_FLAGS,
+    OPTIONAL_KINDS,
+    SIGNING_ALGORITHMS,
+    MovedField,
+)
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.values import get
-from talos_stacks.machinery.checks.cross_document import conflicting_fields
 
 Advice = str | Callable[[Entry], str]
 """A hint, or a function that derives it from the field's value."""

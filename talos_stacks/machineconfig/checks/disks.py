@@ -1,27 +1,21 @@
 """Check how a machine config selects disks: by which attributes, and whether it gets the intended ones."""
 
 import re
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
+
 from talos_stacks.core.sharing import once_per_object
 from talos_stacks.core.trees import children
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Path
+from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.disk_settings import EPHEMERAL_LIMIT_HINT
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.cel.evaluate import evaluate
-from talos_stacks.machinery.cel.parser import Expr
-from talos_stacks.machinery.cel.parser import parse_selector
+from talos_stacks.machinery.cel.parser import CelError, Expr, parse_selector, tokenize
 from talos_stacks.machinery.checks.volumes import absolute_size
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Disk as DeclaredDisk
-from talos_stacks.machinery.cel.parser import CelError
-from talos_stacks.machinery.cel.parser import tokenize
 
 SYSTEM_DISK = "system_disk"
 IDENTIFYING = ("serial", "wwid", "uuid", "bus_path")

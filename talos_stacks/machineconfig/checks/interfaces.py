@@ -1,32 +1,22 @@
 """Check that each network interface is configured once, and check its name, MTU and default route."""
 
 import re
-from collections.abc import Callable
-from collections.abc import Iterable
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
-from ipaddress import IPv4Address
-from ipaddress import IPv4Interface
-from ipaddress import IPv6Address
-from ipaddress import IPv6Interface
-from ipaddress import ip_interface
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_interface
 from typing import Any
+
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.checks.node_patches import PatchPart
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC
-from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
-from talos_stacks.machineconfig.paths import Path
-from talos_stacks.machineconfig.paths import all_at
+from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, KIND_BY_INTERFACE_KEY
+from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.yaml.load import ScalarNode
-from talos_stacks.machinery.yaml.load import scalar_value
-from talos_stacks.topology.links import DEFAULT_MTU
-from talos_stacks.topology.links import MAX_LINK_NAME_LENGTH
+from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value
+from talos_stacks.topology.links import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 
 _INTERFACES = ("machine", "network", "interfaces")
 _LOGICAL = ("bond", "bridge", "dummy", "wireguard")

@@ -5,41 +5,21 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Location
-from talos_stacks.findings import format_path
+
+from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.checks.structure import struct_of
-from talos_stacks.machineconfig.checks.structure import typed_entries
-from talos_stacks.machineconfig.checks.structure import without_deletions
-from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.checks.structure import struct_of, typed_entries, without_deletions
+from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.paths import Path
-from talos_stacks.machineconfig.paths import format_config_path
-from talos_stacks.machineconfig.paths import leaves
-from talos_stacks.machineconfig.paths import value_at
-from talos_stacks.machineconfig.paths import values_by_title
+from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves, value_at, values_by_title
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.machinery.decode import DecodeState
-from talos_stacks.machinery.decode import decode
+from talos_stacks.machinery.decode import DecodeState, decode
 from talos_stacks.machinery.merge import is_same_item
-from talos_stacks.machinery.structure import STRUCTS
-from talos_stacks.machinery.structure import AnyMap
-from talos_stacks.machinery.structure import ListOf
-from talos_stacks.machinery.structure import MapOf
-from talos_stacks.machinery.structure import Scalar
-from talos_stacks.machinery.structure import Struct
-from talos_stacks.machinery.structure import Type
-from talos_stacks.machinery.yaml.load import PLAIN
-from talos_stacks.machinery.yaml.load import Node
-from talos_stacks.machinery.yaml.load import ScalarNode
-from talos_stacks.machinery.yaml.load import is_null
-from talos_stacks.machinery.yaml.load import value_of
+from talos_stacks.machinery.structure import STRUCTS, AnyMap, ListOf, MapOf, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.emit import normalize_timestamp
+from talos_stacks.machinery.yaml.load import PLAIN, Node, ScalarNode, is_null, value_of
 
 _OCTAL = re.compile(r"[-+]?0[0-7_]*[1-7][0-7_]*")
 _TRAILING = re.compile(r"[-+]?[0-9]+\.[0-9]+0")

@@ -8,29 +8,24 @@ import binascii
 import hashlib
 import posixpath
 import re
-from collections.abc import Callable
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_interface
 from typing import Any
+
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.disk_settings import cel_comparison
-from talos_stacks.machineconfig.disk_settings import install_expression
+from talos_stacks.machineconfig.disk_settings import cel_comparison, install_expression
 from talos_stacks.machineconfig.documents import PATCH
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machinery.moved_fields import MOVED_FIELDS
-from talos_stacks.machinery.moved_fields import MovedField
-from talos_stacks.machinery.releases.talos_features import uses_documents
-from talos_stacks.machinery.releases.talos_features import uses_hostname_document
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
 from talos_stacks.machinery.releases.versions import Contract
-from talos_stacks.machinery.values import deep_copy
-from talos_stacks.machinery.values import get
+from talos_stacks.machinery.values import deep_copy, get
 from talos_stacks.topology.links import vlan_name
+
 
 @dataclass(frozen=True)
 class Put:

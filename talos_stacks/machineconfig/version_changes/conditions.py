@@ -10,20 +10,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any
+
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet
-from talos_stacks.machineconfig.link_settings import LINK_KINDS
-from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.link_settings import LINK_KINDS, link_settings
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.machinery.documents import V1ALPHA1_KIND
-from talos_stacks.machinery.documents import Document
-from talos_stacks.machinery.releases.talos_features import always_uses_rbac
-from talos_stacks.machinery.releases.talos_features import keeps_empty_search_domains
-from talos_stacks.machinery.structure import Release
-from talos_stacks.machinery.values import deep_copy
-from talos_stacks.machinery.values import get
+from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document
 from talos_stacks.machinery.fields import set_field
+from talos_stacks.machinery.releases.talos_features import always_uses_rbac, keeps_empty_search_domains
+from talos_stacks.machinery.structure import Release
+from talos_stacks.machinery.values import deep_copy, get
 
 MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
 SEARCH_DOMAINS = ("machine", "network", "searchDomains")

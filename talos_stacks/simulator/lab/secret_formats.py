@@ -3,43 +3,34 @@
 An update checks the patches again with the values of their secrets. The lab tries its guesses against the same checks.
 """
 
+import base64
+import re
 import secrets
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import cache
+from ipaddress import ip_interface
 from pathlib import Path
 from typing import Any
-from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig import Plan
+
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.checks import check_secret_values
 from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.final_config import with_samples
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
 from talos_stacks.machineconfig.paths import leaves
-from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
-from talos_stacks.machineconfig.placeholder import secrets_in
+from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets, secrets_in, with_markers
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.redaction import is_manifest_entry
-from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.yaml.load import load as load_yaml
-from talos_stacks.topology import TopologyError
-from talos_stacks.topology import load
-import base64
-import re
-from dataclasses import dataclass
-from datetime import UTC
-from datetime import datetime
-from functools import cache
-from ipaddress import ip_interface
-from cryptography.hazmat.primitives.asymmetric import ec
-from talos_stacks.machineconfig.placeholder import with_markers
-from talos_stacks.machinery import KeyPair
-from talos_stacks.machinery.checks.problems import is_address
-from talos_stacks.machinery.checks.problems import is_prefix
+from talos_stacks.machinery import ConfigError, KeyPair
+from talos_stacks.machinery.checks.problems import is_address, is_prefix
 from talos_stacks.machinery.pem import write_key
 from talos_stacks.machinery.pki import create_ca
-from talos_stacks.topology import Topology
+from talos_stacks.machinery.yaml.load import load as load_yaml
+from talos_stacks.topology import Topology, TopologyError, load
 
 _KEYS_OF_32_BYTES = (
     "clusterID|clusterSecret|secret|secretboxEncryptionSecret|aescbcEncryptionSecret|privateKey|publicKey|presharedKey"

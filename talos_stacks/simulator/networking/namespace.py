@@ -10,19 +10,15 @@ PID. With ``PID:FD``, it enters the network namespace that the process has open 
 
 import contextlib
 import ctypes
+import fcntl
 import os
 import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from ipaddress import IPv4Address
-from ipaddress import IPv6Address
-from ipaddress import ip_network
+from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import IPv4Address, IPv6Address, ip_network
 from pathlib import Path
-import fcntl
 
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 0x1
 RTM_NEWROUTE, RTM_DELROUTE, NLM_F_REQUEST_WITH_ACK, NLM_F_CREATE = 24, 25, 0x1 | 0x4, 0x400

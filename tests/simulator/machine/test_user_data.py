@@ -1,13 +1,15 @@
 """A Scaleway Instance boots with the partial config in its user data, and its port forwards honor it."""
 
 from types import SimpleNamespace
+
 import pytest
+
 from talos_stacks.machineconfig.firewall import maintenance_config
+from talos_stacks.simulator.cloud.scaleway import is_admitted
 from talos_stacks.topology import load
 from tests.simulator.machine.lab import until
 from tests.simulator.machine.support import start_machine
 from tests.topology.stacks import valid
-from talos_stacks.simulator.cloud.scaleway import is_admitted
 
 pytestmark = pytest.mark.slow
 

@@ -3,40 +3,25 @@
 import argparse
 import json
 import re
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
-from talos_stacks.cli.commands.import_ import openstack
-from talos_stacks.cli.commands.import_ import proxmox
-from talos_stacks.cli.commands.import_ import scaleway
-from talos_stacks.cli.commands.import_ import talos_provider
-from talos_stacks.cli.commands.import_.attributes import MissingAttributeError
-from talos_stacks.cli.commands.import_.attributes import address_of
-from talos_stacks.cli.commands.import_.attributes import instances_of
-from talos_stacks.cli.commands.import_.common import EXIT_CODES
-from talos_stacks.cli.commands.import_.common import add_import_options
-from talos_stacks.cli.commands.import_.common import import_machines
+
+from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway, talos_provider
+from talos_stacks.cli.commands.import_.attributes import MissingAttributeError, address_of, instances_of
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
 from talos_stacks.cli.commands.import_.rendered import with_declared
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
+from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.core.trees import values_under
 from talos_stacks.findings import format_path
-from talos_stacks.migration.shapes import Required
-from talos_stacks.migration.shapes import list_of
-from talos_stacks.migration.shapes import record
-from talos_stacks.migration.shapes import shape_errors
-from talos_stacks.migration.talos import Machine
-from talos_stacks.migration.talos import VirtualMachine
-from talos_stacks.migration.talos import node_name
+from talos_stacks.machinery.yaml.composer import describe_lookalike, find_foreign_text
+from talos_stacks.migration.shapes import Required, list_of, record, shape_errors
+from talos_stacks.migration.talos import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.stack import check_machines
 from talos_stacks.topology.types import LABEL
-from talos_stacks.machinery.yaml.composer import describe_lookalike
-from talos_stacks.machinery.yaml.composer import find_foreign_text
 
 _NODES = " or ".join(talos_provider.NODE_KINDS)
 _PLATFORMS = (openstack, proxmox, scaleway)

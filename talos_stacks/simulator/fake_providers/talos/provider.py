@@ -10,7 +10,7 @@ from datetime import timedelta
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from talos_stacks.machinery import ConfigError, contract_of, generate_secrets, read_secrets_yaml
+from talos_stacks.machinery import Bundle, ConfigError, contract_of, generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
@@ -86,7 +86,7 @@ class MachineSecrets(Resource):
         return computed
 
 
-def _state(secrets: "bundle.Bundle", version: str) -> Properties:
+def _state(secrets: Bundle, version: str) -> Properties:
     return {
         "clientConfiguration": client.client_configuration(secrets),
         "machineSecrets": to_properties(secrets),
