@@ -434,7 +434,7 @@ class BringUpSteps:
 
     async def _wait_until_usable(self, credentials: Credentials, wait_options: WaitOptions) -> None:
         """A cluster that is imported or migrated already runs, so what fails there does not block."""
-        from talos_stacks.lifecycle.manifests.last_check import record_new_cluster  # these are slow to import
+        from talos_stacks.lifecycle.manifests.run import record_new_cluster  # these are slow to import
         from talos_stacks.lifecycle.rollout import usable_cluster
 
         args = self._args

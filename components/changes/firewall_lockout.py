@@ -1,6 +1,6 @@
 """Warn if the stack's firewall would block the host that runs Pulumi."""
 
-from talos_stacks.lifecycle.node.local_routes import source_address
+from talos_stacks.lifecycle.node.direct_route import source_address
 from talos_stacks.topology import Topology
 
 

@@ -12,7 +12,7 @@ import pulumi
 
 from talos_stacks.core import tokens
 from talos_stacks.findings import NOTHING, Finding, join_names
-from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE, may_reconfigure
+from talos_stacks.lifecycle.health.installation import RECONFIGURE, may_reconfigure
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pem import certificate_problem, key_problem
 from talos_stacks.machinery.pki import is_talos_kubernetes_ca

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.machinery import Bundle

@@ -4,8 +4,8 @@ from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import NEEDS_REBOOT
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.health.conditions import in_maintenance
+from talos_stacks.lifecycle.health.installation import UNVERIFIED, reconfigure_hint
 from talos_stacks.lifecycle.health.polling import WaitOptions, label
-from talos_stacks.lifecycle.health.reconfigure import UNVERIFIED, reconfigure_hint
 from talos_stacks.topology import Node
 
 from .trust import NodeTrust

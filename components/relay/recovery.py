@@ -11,13 +11,11 @@ from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import restore
+from talos_stacks.lifecycle.snapshots.content import fingerprints, format_cas, has_other_cas
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.errors import MissingKeyError, SnapshotError
-from talos_stacks.lifecycle.snapshots.origin import fingerprints
-from talos_stacks.lifecycle.snapshots.ownership import format_cas, has_other_cas
 from talos_stacks.lifecycle.snapshots.revision import revisions_after, revisions_after_any_restore, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotError, SnapshotStorage
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
@@ -95,7 +93,7 @@ class Recovery:
     async def _finish(
         self, node: Addressable, expected: range, credentials: Credentials, wait_options: WaitOptions
     ) -> None:
-        from talos_stacks.lifecycle.snapshots.proof import finish_restore  # not needed in a preview
+        from talos_stacks.lifecycle.snapshots.restore import finish_restore  # not needed in a preview
 
         running = await finish_restore(node, expected, credentials, wait_options=wait_options)
         if not running.is_restored:

@@ -4,7 +4,7 @@ Anyone on the network path can pose as such a machine, so nothing that the machi
 """
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.health.reconfigure import may_reconfigure
+from talos_stacks.lifecycle.health.installation import may_reconfigure
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState

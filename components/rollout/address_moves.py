@@ -16,13 +16,13 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.address_move.locate import Location, locate, require_vacant
 from talos_stacks.lifecycle.address_move.run import NodeMove
 from talos_stacks.lifecycle.address_move.spec import Move
-from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.kubelet import renewal_timeout
 from talos_stacks.lifecycle.health.polling import warn
-from talos_stacks.lifecycle.node.lease_reader import LeaseReader
+from talos_stacks.lifecycle.node.lease_gate import LeaseReader
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
-from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machineconfig.network_changes import with_endpoint
 from talos_stacks.machinery import parse_configuration

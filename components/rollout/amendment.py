@@ -9,7 +9,7 @@ from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
-from talos_stacks.lifecycle.health.try_mode import settled_configs
+from talos_stacks.lifecycle.node.config_markers import settled_configs
 from talos_stacks.machinery import Configuration, parse_configuration
 
 _TIMEOUT = 30.0  # seconds for a node that has just responded

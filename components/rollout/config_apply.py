@@ -5,7 +5,7 @@ import pulumi
 from talos_stacks.lifecycle.health import vip
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.manual_edits import is_revert_requested

@@ -5,9 +5,12 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.clients.talos import address_map
-from talos_stacks.lifecycle.health.reconfigure import may_reconfigure
-from talos_stacks.lifecycle.node.direct_route import describe_missing_route, without_direct_route
-from talos_stacks.lifecycle.node.local_routes import check_route_to_new_machines
+from talos_stacks.lifecycle.health.installation import may_reconfigure
+from talos_stacks.lifecycle.node.direct_route import (
+    check_route_to_new_machines,
+    describe_missing_route,
+    without_direct_route,
+)
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology

@@ -8,14 +8,12 @@ import pulumi
 
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.core.once import Once
-from talos_stacks.lifecycle.health.polling import retry_unknown
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import NODE_PROBE, retry_unknown
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection
 from talos_stacks.lifecycle.inspection.node_marks import marks_in
-from talos_stacks.lifecycle.node.early_config import MARK
-from talos_stacks.lifecycle.rollout.effects import EffectCheck
-from talos_stacks.lifecycle.rollout.mark_gate import MarkGate
+from talos_stacks.lifecycle.node.config_markers import MARK
+from talos_stacks.lifecycle.rollout.effects import EffectCheck, MarkGate
 from talos_stacks.machineconfig.network_changes import is_same_except_for_rules
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.topology import Node

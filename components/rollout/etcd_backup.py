@@ -12,9 +12,9 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.precaution import Precaution
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology

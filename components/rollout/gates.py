@@ -6,9 +6,8 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.lifecycle.health.cluster import wait_to_join
-from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.topology import Node

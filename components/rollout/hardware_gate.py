@@ -13,7 +13,7 @@ from talos_stacks.core import progress
 from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.lifecycle.health.polling import label, poll_until
-from talos_stacks.lifecycle.health.try_mode import settled_configs
+from talos_stacks.lifecycle.node.config_markers import settled_configs
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.topology import Node

@@ -20,8 +20,8 @@ from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.rollout.deadline import Deadline
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
-from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState

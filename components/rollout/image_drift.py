@@ -6,7 +6,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label
-from talos_stacks.lifecycle.health.try_mode import wait_for_configs
+from talos_stacks.lifecycle.node.config_markers import wait_for_configs
 from talos_stacks.machineconfig.manual_edits import edited_paths
 from talos_stacks.state.deployed import AppliedConfig
 

@@ -13,8 +13,8 @@ from talos_stacks.core.once import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.quorum import is_outage_accepted
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.topology import Node
 
@@ -24,7 +24,7 @@ from .preparation import NodeHooks, Preparation
 from .registry import wait_for_steps
 
 if TYPE_CHECKING:  # not needed in a preview
-    from talos_stacks.lifecycle.node.growth import VolumeGrowth
+    from talos_stacks.lifecycle.node.machine_change import VolumeGrowth
 
 
 @dataclass(frozen=True)
@@ -179,7 +179,7 @@ class MachineHooks(NodeHooks):
             await self._pairs.finish_node(name)
 
     async def _growth(self, operation: NodeOperation) -> "VolumeGrowth":
-        from talos_stacks.lifecycle.node.growth import VolumeGrowth
+        from talos_stacks.lifecycle.node.machine_change import VolumeGrowth
 
         task = self._outage(operation.node)
         if operation.prior.was_serving:  # The checks have passed before the drain, and need not pass without the node.
@@ -206,7 +206,7 @@ class MachineHooks(NodeHooks):
 
     async def _prepare_power_off(self, args: pulumi.ResourceHookArgs, operation: NodeOperation) -> None:
         """Drain the node and shut it down, as far as the update needs and the provider allows."""
-        from talos_stacks.lifecycle.node.power_off import prepare_power_off  # not needed in a preview
+        from talos_stacks.lifecycle.node.machine_change import prepare_power_off  # not needed in a preview
 
         node = operation.node
         if self._power.check_update:  # again, because the node may have waited long for its slot

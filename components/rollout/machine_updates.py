@@ -9,13 +9,13 @@ from dataclasses import replace
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.progress import consequence
-from talos_stacks.lifecycle.node.power_off import prepare_power_off
+from talos_stacks.lifecycle.node.machine_change import prepare_power_off
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.rollout.runner import NodeRunner
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 

@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.cluster import wait_to_join
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import poll_until, warn
-from talos_stacks.lifecycle.kubeadm_removal.vip_holder import find_vip_holder
+from talos_stacks.lifecycle.kubeadm_removal.revert import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node
 
@@ -111,7 +111,9 @@ class MigrationGates(RolloutPart):
 
         One with a new address is instead compared with the node it replaces, right before that node is removed.
         """
-        from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable  # not needed in a preview
+        from talos_stacks.lifecycle.kubeadm_removal.successors import (
+            wait_until_interoperable,  # not needed in a preview
+        )
 
         async def find_reference() -> NodeRef | Unmet:
             views = await etcd.views(client_pool, self._control_planes)

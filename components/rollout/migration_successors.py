@@ -9,11 +9,10 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import WaitOptions, warn
-from talos_stacks.lifecycle.health.workload.spec import SKIP, is_skipped
-from talos_stacks.lifecycle.kubeadm_removal.labels import save_labels
-from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor, wait_until_connected
+from talos_stacks.lifecycle.kubeadm_removal.successors import save_labels, wait_for_successor, wait_until_connected
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.spec import SKIP, is_skipped
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.topology import KubeadmNode, Migration, Node
 

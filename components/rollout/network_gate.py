@@ -11,14 +11,14 @@ import pulumi
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.kubelet import renewal_timeout
 from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.health.try_mode import trial_end
-from talos_stacks.lifecycle.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node import config_trial
+from talos_stacks.lifecycle.node.config_markers import trial_end
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial, Gate, TrialError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.workload.spec import is_skipped
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.diff import Change, parse_documents
 from talos_stacks.machineconfig.immutable_fields import parse_pair

@@ -9,10 +9,8 @@ import pulumi
 from talos_stacks.core.once import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.rollout.changes import early_config
-from talos_stacks.lifecycle.rollout.plan import UpdateFacts
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.planning import deployed_node, desired_node, plan_changes
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, UpdateFacts
+from talos_stacks.lifecycle.updates.pending import PendingChanges, deployed_node, desired_node, plan_changes
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology

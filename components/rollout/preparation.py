@@ -8,7 +8,7 @@ import pulumi
 from talos_stacks.core.once import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.topology import Node, Topology
 
 from .context import RolloutContext, RolloutPart

@@ -12,14 +12,13 @@ import pulumi
 
 from talos_stacks.clients.talos import ApplyMode, Code, TalosError
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, label
 from talos_stacks.lifecycle.node.config_change import ConfigChange
-from talos_stacks.lifecycle.node.early_config import MARK, running_early_config, unstage
+from talos_stacks.lifecycle.node.config_markers import MARK, running_early_config, unstage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.machineconfig.derived_patches import grub_arguments
 from talos_stacks.machineconfig.impact import effects_of_texts

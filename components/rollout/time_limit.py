@@ -15,7 +15,7 @@ from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.rollout.deadline import Deadline, TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.topology import Node
 
 from ..nodes.base import ReplacementRejected

@@ -11,9 +11,9 @@ from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.workload.spec import is_skipped
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart

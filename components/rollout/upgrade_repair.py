@@ -9,7 +9,7 @@ from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, PROXY
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts

@@ -42,7 +42,7 @@ class WorkloadGate(RolloutPart):
                 await self._wait_for_workload(self._replaced[-1])
 
     async def _warn_about_erased_disks(self) -> None:
-        from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
+        from talos_stacks.lifecycle.node.losses import describe_erased_disks
 
         replaced = [node.name for node in self._replaced]
         control_planes = [NodeRef.of(node) for node in self._control_planes]

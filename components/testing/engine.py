@@ -14,7 +14,7 @@ from pulumi.runtime.stack import run_in_stack
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.scaleway import client as scaleway
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.node import local_routes
+from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.state import urn_type
 
 
@@ -74,6 +74,6 @@ def _without_clouds() -> Iterator[None]:
             "talos_stacks.clients.openstack.Session.log_in",
             AsyncMock(side_effect=CloudError("OpenStack is not mocked")),
         ),
-        patch.object(local_routes, "source_address", lambda node: node),
+        patch.object(direct_route, "source_address", lambda node: node),
     ):
         yield

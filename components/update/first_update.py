@@ -11,7 +11,7 @@ from talos_stacks.core import tokens
 from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import in_maintenance
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import NODE_PROBE
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState

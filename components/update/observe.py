@@ -10,7 +10,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.machineconfig.final_config import FinalConfig, generate_args
@@ -97,7 +97,7 @@ async def _read_volumes(change: StackChange) -> tuple[set[tuple[str, str]], set[
             changed.setdefault(item.final.node.name, {})[item.user_volume] = item.final
 
     async def read(client: Client, node: str) -> list[str]:
-        from talos_stacks.lifecycle.inspection.volume_fit import is_harmless  # not needed in most previews
+        from talos_stacks.lifecycle.inspection.disks import is_harmless  # not needed in most previews
 
         statuses, machine = await hardware.read_volumes(client), await hardware.read_hardware(client)
         volumes = changed[node].items()

@@ -21,7 +21,7 @@ from talos_stacks.core.trees import walk
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
-from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START
+from talos_stacks.lifecycle.rollout.health import HEAD_START
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state import StateIndex, StateResource, reveal, urn_name, urn_type
 from talos_stacks.state.deployed import DeployedState
@@ -298,6 +298,6 @@ def _has_lost_machine(membership: StateResource) -> bool:
 
 
 def _machine_turn(membership: Mapping[str, Any]) -> AbstractContextManager[None]:
-    from talos_stacks.lifecycle.node_removal.turn import machine_turn  # slow to import
+    from talos_stacks.lifecycle.node_removal.order import machine_turn  # slow to import
 
     return machine_turn(membership)

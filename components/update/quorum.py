@@ -5,8 +5,7 @@ from collections.abc import Collection, Mapping
 import pulumi
 
 from talos_stacks.lifecycle.rollout.changes import compare_configs
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.planning import deployed_node, desired_node
+from talos_stacks.lifecycle.updates.pending import PendingChanges, deployed_node, desired_node
 
 from ..changes.two_members import check_reboots, rebootable_members
 from ..inputs.plan import validation_error

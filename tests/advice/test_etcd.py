@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.recover.running_cluster import read_secrets
 from talos_stacks.cli.errors import CliError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.topology import load
 from tests.advice.following import follow, option_in, own_command
@@ -122,7 +122,7 @@ async def test_only_member_is_restored_instead_of_rejoined(single):
 async def test_cluster_without_state_and_etcd_is_restored_with_another_key(single, monkeypatch):
     lab, machine, identity = single.lab, single.lab.named("cp1"), single.folder / "identity"
     identity.write_text(IDENTITY)
-    single.config["snapshotIdentity"] = keys.new_identity()
+    single.config["snapshotIdentity"] = settings.new_identity()
     snapshot, _ = await take_snapshot(single)
     key_options = ("--identity", str(identity))
     await machine.power_off()

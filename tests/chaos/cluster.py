@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.releases.versions import read_contract
 from tests.chaos.workload import assert_cluster_works
@@ -26,12 +26,12 @@ class Cluster(Rehearsal):
 
     def __init__(self, folder: Path, versions: Mapping[str, str] = DEFAULT) -> None:
         super().__init__(folder)
-        identity = keys.new_identity()
+        identity = settings.new_identity()
         self.identity = self.project / "identity.txt"
         self.identity.touch(mode=0o600)
         self.identity.write_text(identity)
         self.topology["versions"] = dict(versions)
-        self.topology["backup"] = {"recipients": [keys.recipient_of(identity)], "to": "backups"}
+        self.topology["backup"] = {"recipients": [settings.recipient_of(identity)], "to": "backups"}
         default = self.topology["images"]["default"]["extensions"]
         self.topology["images"]["other"] = {"extensions": [*default, "siderolabs/qemu-guest-agent"]}
         self.node("lab-worker-02")["image"] = "other"

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from talos_stacks.simulator.machine.hardware import Disk
@@ -22,7 +22,7 @@ from tests.cli.states import deployed_state
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import joined
 
-IDENTITY = keys.new_identity()
+IDENTITY = settings.new_identity()
 
 
 def member(lab: Lab, name: str) -> EtcdClient:
@@ -66,7 +66,7 @@ class Commands:
             "network": {"nodes": f"{network}.0/24", "vip": f"{network}.5", "interface": "eth0"},
             "platform": {"kind": "bare-metal"},
             "rollout": {"timeout": 60},
-            "backup": {"recipients": [keys.recipient_of(IDENTITY)], "to": "backups"},
+            "backup": {"recipients": [settings.recipient_of(IDENTITY)], "to": "backups"},
             "nodes": [
                 {
                     "name": name,

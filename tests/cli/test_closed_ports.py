@@ -13,9 +13,9 @@ from talos_stacks.cli.commands import doctor
 from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.restore import prove_quorum_loss
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import load
@@ -31,7 +31,7 @@ COMMANDS = ["status --talosconfig talosconfig", "etcd status", "etcd snapshot", 
 def cloud(checkout, bundle, tmp_path, monkeypatch):
     """``cloud.at_calls`` has the ports that were open at each call to a node."""
     cloud = Cloud("scaleway", tmp_path, monkeypatch)
-    cloud.cluster["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}
+    cloud.cluster["backup"] = {"recipients": [settings.recipient_of(settings.new_identity())], "to": "backups"}
     (checkout / "Pulumi.lab.yaml").unlink()
     (checkout / "Pulumi.small.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": cloud.cluster}}))
     client = client_certificate(bundle.os)

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.models import ClusterMember
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from tests.advice.reading import arguments_of, named_in
 from tests.cli.machines import IDENTITY, Commands, is_healthy, is_leaderless, member, succeed
@@ -55,9 +55,9 @@ async def test_discovery_distinguishes_control_planes_from_workers(cluster):
 
 
 async def test_stack_decrypts_a_snapshot_for_other_recipients(commands: Commands) -> None:
-    commands.config["snapshotIdentity"] = stored = keys.new_identity()
+    commands.config["snapshotIdentity"] = stored = settings.new_identity()
     where = (await commands.json("etcd", "snapshot"))["where"]
-    for identity in (IDENTITY, stored, keys.derive_identity(commands.lab.secrets.etcd.key)):
+    for identity in (IDENTITY, stored, settings.derive_identity(commands.lab.secrets.etcd.key)):
         with (commands.folder / where).open("rb") as file:
             assert SnapshotFile(file, identity).check().size
 
@@ -70,7 +70,7 @@ async def test_without_the_state_only_an_admin_has_the_own_key(commands: Command
     talosconfig = str(await commands.write_talosconfig("os:admin"))
     where = (await commands.json("etcd", "snapshot", "--talosconfig", talosconfig))["where"]
     with (commands.folder / where).open("rb") as file:
-        assert SnapshotFile(file, keys.derive_identity(commands.lab.secrets.etcd.key)).check().size
+        assert SnapshotFile(file, settings.derive_identity(commands.lab.secrets.etcd.key)).check().size
 
 
 async def test_out_file_is_replaced_atomically_and_only_with_force(commands: Commands) -> None:
@@ -180,7 +180,7 @@ async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, mo
     )
     code, out, err = await commands.run("etcd", "key")
     assert code == 0 and list(secrets) == ["snapshotIdentity"]
-    assert out.strip() == keys.recipient_of(secrets["snapshotIdentity"])
+    assert out.strip() == settings.recipient_of(secrets["snapshotIdentity"])
     assert secrets["snapshotIdentity"] not in out + err
     assert await commands.run("etcd", "key") == (0, out, "")
 
@@ -193,7 +193,7 @@ async def test_restore_rejects_healthy_quorum_wrong_file_and_wrong_key(
     assert (await commands.run("etcd", "snapshot", "--out", str(good)))[0] == 0
     wrong = commands.folder / "wrong"
     key = commands.folder / "key"
-    key.write_text(keys.new_identity())
+    key.write_text(settings.new_identity())
     cut = commands.folder / "cut"
     cut.write_bytes(good.read_bytes()[:-5000])
     wrong.write_bytes(b"hello\n" * 1000)

@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.main import main
 from talos_stacks.cli.project import stackfile
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 from tests.cli.support import ROOT
 
@@ -19,14 +19,14 @@ pytestmark = pytest.mark.slow
 def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    old, second_recipient = keys.new_identity(), keys.recipient_of(keys.new_identity())
+    old, second_recipient = settings.new_identity(), settings.recipient_of(settings.new_identity())
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "of this test")
     (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
     (tmp_path / "patches").mkdir()
     with Path(shutil.copy(ROOT / "Pulumi.lab.yaml", tmp_path)).open("a") as file:
-        file.write(f"    backup: {{ recipients: [{second_recipient}, {keys.recipient_of(old)}], to: backups }}\n")
+        file.write(f"    backup: {{ recipients: [{second_recipient}, {settings.recipient_of(old)}], to: backups }}\n")
     stack = stackfile.read("lab", tmp_path)
     backend.create_stack(stack)
     backend.set_secret(stack, SNAPSHOT_IDENTITY_KEY, old)
@@ -37,9 +37,9 @@ def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     out, err = capsys.readouterr()
     assert "only the lab's copy of the stack file has it" in err and "commit" not in err
     new = out.strip()
-    assert new != keys.recipient_of(old)
+    assert new != settings.recipient_of(old)
     assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [second_recipient, new]
     assert "AGE-SECRET-KEY" not in out + err + stack.path.read_text()
-    identities = keys.identities(backend.secret_config(stack)[SNAPSHOT_IDENTITY_KEY])
-    for recipient in keys.recipients([new, keys.recipient_of(old)]):
+    identities = settings.parse_identities(backend.secret_config(stack)[SNAPSHOT_IDENTITY_KEY])
+    for recipient in settings.recipients([new, settings.recipient_of(old)]):
         assert pyrage.decrypt(pyrage.encrypt(b"snapshot", [recipient]), identities) == b"snapshot"

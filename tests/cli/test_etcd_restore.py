@@ -12,11 +12,10 @@ import pytest_asyncio
 from talos_stacks.cli.commands.etcd import restore
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.lifecycle.snapshots import bolt
+from talos_stacks.lifecycle.snapshots.content import Member, fingerprints, format_cas
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.origin import Member, fingerprints
-from talos_stacks.lifecycle.snapshots.ownership import format_cas
 from talos_stacks.lifecycle.snapshots.revision import with_new_revision
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from tests.cli.machines import IDENTITY, Commands, is_healthy, member
 from tests.simulator.machine.lab import etcd, running, until
 

@@ -218,7 +218,7 @@ def running(memory, run, tmp_path, monkeypatch):
     memory_pulumi(tmp_path, monkeypatch)
     write_stack(project.stack | {"rollout": {"timeout": 60}})
     with_second_disk(memory["w1"])
-    monkeypatch.setattr("talos_stacks.lifecycle.inspection.probes.manifest_faults", AsyncMock(return_value=[]))
+    monkeypatch.setattr("talos_stacks.lifecycle.inspection.effects.manifest_faults", AsyncMock(return_value=[]))
     project.encrypt_snapshot(IDENTITY)
     Path("identity").write_text(IDENTITY)
     project.state = replace(project.state, admin_kubeconfig=kubeconfig("memory", "https://192.0.2.200:6443", secrets()))

@@ -23,9 +23,8 @@ from talos_stacks.core import tokens
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.planning import compare_nodes
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.machineconfig.schematic import installed_schematic

@@ -19,7 +19,8 @@ from talos_stacks.engine.stack_lock import hold_stack_lock
 from talos_stacks.engine.statefiles import lock_folder
 from talos_stacks.lifecycle.node import losses
 from talos_stacks.lifecycle.node.annotations import CORDON, SOAK
-from talos_stacks.lifecycle.rollout import soak, steps
+from talos_stacks.lifecycle.rollout import plan as steps
+from talos_stacks.lifecycle.rollout import soak
 from talos_stacks.state import StateIndex
 from tests.cli.destroy.support import write_stack
 from tests.cli.memory_project import write_project

@@ -8,7 +8,7 @@ import yaml
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.hardware import read_hardware
 from talos_stacks.lifecycle.inspection.disks import disk_faults
-from talos_stacks.lifecycle.inspection.probes import probe_system_disk
+from talos_stacks.lifecycle.inspection.effects import probe_system_disk
 from tests.cli.machines import Commands, add_data_disk, succeed
 from tests.lifecycle.inspection.support import GIB, config
 from tests.simulator.machine.lab import Lab, until

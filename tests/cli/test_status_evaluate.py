@@ -24,7 +24,7 @@ from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView
 from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.effects import SECURE_BOOT, Inspection
-from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF
+from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.cli.states import with_configs

@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.up import planning, stack_update
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import WITHOUT_ETCD
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.state.begun_update import BEGUN, begun_output

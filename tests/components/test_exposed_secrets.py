@@ -12,7 +12,7 @@ from talos_stacks.components.inputs.exposed_secrets import check_cluster_secrets
 
 from talos_stacks import Cluster, ClusterArgs, Foundation, load_stack
 from talos_stacks.engine.passphrase import PASSPHRASE
-from talos_stacks.lifecycle.snapshots.keys import new_identity
+from talos_stacks.lifecycle.snapshots.settings import new_identity
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets

@@ -101,7 +101,7 @@ def test_description_has_the_values_that_the_expression_reads() -> None:
 def test_library_is_not_loaded_for_presets() -> None:
     script = (
         "import sys; from talos_stacks.topology import Rollout;"
-        "from talos_stacks.lifecycle.health.workload import probe, spec;"
+        "from talos_stacks.lifecycle.workload import probe, spec;"
         "Rollout.model_validate({'healthChecks': ['longhorn']}); probe.WorkloadProbe([spec.Check('longhorn')]);"
         "print('celpy' in sys.modules)"
     )

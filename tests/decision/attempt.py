@@ -8,11 +8,11 @@ from enum import StrEnum
 from types import SimpleNamespace
 from typing import NamedTuple
 
-from talos_stacks.lifecycle.health.workload.shortfalls import ChangedNode
-from talos_stacks.lifecycle.node import decision, workload_list
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
-from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload import decision, workload_list
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
+from talos_stacks.lifecycle.workload.shortfalls import ChangedNode
 from tests.decision.cluster import AGENT, WEB, Cluster, Counts, Fault, Search
 
 

@@ -11,9 +11,9 @@ from types import SimpleNamespace
 from typing import NamedTuple
 
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.lifecycle.health.workload.baseline import Baseline
-from talos_stacks.lifecycle.health.workload.shortfalls import Shortfall
-from talos_stacks.lifecycle.node.decision import Candidate
+from talos_stacks.lifecycle.workload.baseline import Baseline
+from talos_stacks.lifecycle.workload.decision import Candidate
+from talos_stacks.lifecycle.workload.shortfalls import Shortfall
 
 WEB, AGENT = Reference("Deployment", "default", "web", "apps"), Reference("DaemonSet", "default", "agent", "apps")
 PENDING = ""

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.lifecycle.health.workload.baseline import Baseline
-from talos_stacks.lifecycle.node.decision import Candidate, Change, Missing, find_obstacle, find_repair_order
-from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, TakenStep
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.baseline import Baseline
+from talos_stacks.lifecycle.workload.decision import Candidate, Change, Missing, find_obstacle, find_repair_order
+from talos_stacks.lifecycle.workload.record import RecoveryRecord, TakenStep
 from tests.decision.cluster import AGENT, WEB
 
 OTHER = replace(WEB, name="other")

@@ -2,9 +2,9 @@
 
 import pytest
 
-from talos_stacks.lifecycle.node import decision
-from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord
-from talos_stacks.lifecycle.node.workload_list import WorkloadList
+from talos_stacks.lifecycle.workload import decision
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
+from talos_stacks.lifecycle.workload.workload_list import WorkloadList
 from tests.decision.attempt import ViolationError, install
 from tests.decision.cluster import Fault
 from tests.decision.states import explore, setups

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from tests.cli.new_answers import OUTSIDE
 from tests.e2e.support.killing import background_command, up_log
 from tests.e2e.support.new_stack import CONTROL_PLANE_PORT, new_stack, open_ports
@@ -22,7 +22,7 @@ def test_commands_share_the_ports_and_close_them_however_they_end(platform, answ
     for_kubectl = {40006} if platform == "scaleway" else set()
     with new_stack(tmp_path, platform, **answers) as (lab, _):
         lab.topology["platform"]["talosApi"] = {"open": "during-up"}
-        lab.topology["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}
+        lab.topology["backup"] = {"recipients": [settings.recipient_of(settings.new_identity())], "to": "backups"}
         lab.save()
         with background_command(lab, "up", "--yes") as update:
             eventually(lambda: lab.journal("configuration") or update.poll() is not None, within=180)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from tests.e2e.support.etcd_api import CANARIES_BEFORE_READY, read_canaries, talos_identity, write_canaries
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 
@@ -17,7 +17,7 @@ FIRST_ADDRESS = "127.0.10.11"
 
 @pytest.fixture(scope="module")
 def identity() -> str:
-    return keys.new_identity()
+    return settings.new_identity()
 
 
 @pytest.fixture(scope="module")
@@ -25,7 +25,7 @@ def snapshot(tmp_path_factory: pytest.TempPathFactory, identity: str) -> Path:
     """A snapshot of a cluster that no longer exists, taken while canary keys were being written."""
     old = Rehearsal(tmp_path_factory.mktemp("old"))
     del old.topology["nodes"][3:]  # Keep the control planes.
-    old.topology["backup"] = {"recipients": [keys.recipient_of(identity)], "to": "s3://never-in-a-lab"}
+    old.topology["backup"] = {"recipients": [settings.recipient_of(identity)], "to": "s3://never-in-a-lab"}
     old.save()
     with old.deployed():
         with old.monitor(write_canaries, talos_identity(old.run.folder), FIRST_ADDRESS):
@@ -64,7 +64,7 @@ def set_identity(rehearsal: Rehearsal, identity: str) -> None:
 
 def test_preview_rejects_wrong_key_and_wrong_file(new: Rehearsal, snapshot: Path) -> None:
     assert "the snapshot is encrypted, but there is no age identity" in rejected_preview(new)
-    set_identity(new, keys.new_identity())
+    set_identity(new, settings.new_identity())
     assert "the snapshot is not encrypted to this stack's key" in rejected_preview(new)
     new.topology["bootstrap"]["recoverFrom"] = str(CHECKOUT / "Pulumi.yaml")
     new.save()

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.topology import load
@@ -94,7 +94,7 @@ def real_kubernetes(fast_clock: None) -> Iterator[None]:
 def cluster(tmp_path_factory: pytest.TempPathFactory, real_kubernetes: None) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
     rehearsal.topology["versions"]["kubernetes"] = OLDER_INSTALLED_KUBERNETES
-    rehearsal.topology["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}
+    rehearsal.topology["backup"] = {"recipients": [settings.recipient_of(settings.new_identity())], "to": "backups"}
     add_load_balancer(rehearsal)
     embed_manifests(rehearsal)
     embed_secrets(rehearsal)
@@ -248,8 +248,8 @@ def test_manifest_sync_leaves_objects_of_other_field_managers(cluster: Rehearsal
 @pytest.mark.exhaustive
 def test_restore_rehearsal_reads_canary_from_snapshot(cluster: Rehearsal, kubeconfig: str, tmp_path: Path) -> None:
     """The restore starts a new lab, whose machine secrets differ from the snapshot's, as with a real cluster."""
-    identity = keys.new_identity()
-    cluster.topology["backup"] = {"recipients": [keys.recipient_of(identity)], "to": "backups"}
+    identity = settings.new_identity()
+    cluster.topology["backup"] = {"recipients": [settings.recipient_of(identity)], "to": "backups"}
     cluster.save()
     location = json.loads(cluster.cli("etcd", "snapshot", "--output", "json"))["where"]
     snapshot, identity_file = tmp_path / "snapshot.db.age", tmp_path / "identity"
@@ -274,10 +274,10 @@ def test_restore_rehearsal_reads_canary_from_snapshot(cluster: Rehearsal, kubeco
 @pytest.mark.exhaustive
 def test_lab_keeps_the_secrets_of_its_own_snapshot(rehearsal, tmp_path):
     identity, snapshot = tmp_path / "identity", str(tmp_path / "own.db.age")
-    identity.write_text(keys.new_identity())
+    identity.write_text(settings.new_identity())
     del rehearsal.topology["nodes"][1:3]
     rehearsal.topology["versions"]["kubernetes"] = OLDER_INSTALLED_KUBERNETES
-    rehearsal.topology["backup"] = {"recipients": [keys.recipient_of(identity.read_text())], "to": "backups"}
+    rehearsal.topology["backup"] = {"recipients": [settings.recipient_of(identity.read_text())], "to": "backups"}
     rehearsal.save()
     with rehearsal.deployed():
         rehearsal.cli("etcd", "snapshot", "--out", snapshot)

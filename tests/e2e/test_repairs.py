@@ -6,7 +6,7 @@ import re
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.state import StateIndex
 from tests.documents import document
 from tests.e2e.support import etcd_api
@@ -179,8 +179,8 @@ def test_dead_node_retires_while_a_new_one_is_broken_and_each_update_fails(rehea
 
 def test_only_control_plane_is_restored_to_an_empty_disk(rehearsal: Rehearsal, tmp_path) -> None:
     identity, snapshot = tmp_path / "identity", str(tmp_path / "snapshot.db.age")
-    identity.write_text(keys.new_identity())
-    backup = {"recipients": [keys.recipient_of(identity.read_text())], "to": "backups"}
+    identity.write_text(settings.new_identity())
+    backup = {"recipients": [settings.recipient_of(identity.read_text())], "to": "backups"}
     use_small_cluster(rehearsal, "bare-metal", backup=backup, nodes=small_cluster("bare-metal")["nodes"][:1])
     with rehearsal.deployed():
         since = len(rehearsal.journal())

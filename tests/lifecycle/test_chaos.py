@@ -15,7 +15,7 @@ from talos_stacks.clients.kubernetes import DrainError, KubernetesError
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
+from talos_stacks.lifecycle.node.config_change import stage_and_reboot, uncordon_node
 from tests.lifecycle.node.support import changed, has_config
 from tests.lifecycle.node_removal.support import Removal
 from tests.lifecycle.talos_upgrade.kills import killed

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from talos_stacks.lifecycle.health.workload.probe import WorkloadProbe
+from talos_stacks.lifecycle.workload.probe import WorkloadProbe
 
 _MONOTONIC_START = 1024.0
 _LIMIT = 3600.0

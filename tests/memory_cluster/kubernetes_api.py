@@ -8,7 +8,7 @@ import asyncio
 import re
 from functools import partial
 
-from talos_stacks.lifecycle.health.workload.selection import field_of
+from talos_stacks.lifecycle.workload.presets import field_of
 from tests.clients.kubernetes.server import merge_patch
 from tests.clients.kubernetes.store import discover
 from tests.memory_cluster.calls import Call

@@ -1,7 +1,7 @@
 """Storage systems, as the health checks and the search for last replicas see them."""
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
-from talos_stacks.lifecycle.health.workload.spec import Check, HealthChecks
+from talos_stacks.lifecycle.workload.spec import Check, HealthChecks
 
 CEPH_CHECKS = HealthChecks((Check("rook-ceph"),), timeout=1)
 _CEPH_API = "GET /apis/ceph.rook.io/v1"

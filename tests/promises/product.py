@@ -17,12 +17,11 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.spec import NodeTask, PriorState
-from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.runner import NodeRunner
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler, RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 from tests.promises.scenario import TIMEOUT, Kind, node_names

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.lifecycle.health.workload.spec import SKIP
+from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.promises.draw import draw
 from tests.promises.examples import EXAMPLES
 from tests.promises.grid import grid_part, whole_grid

@@ -4,10 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.lifecycle.rollout.plan import UpdateFacts
-from talos_stacks.lifecycle.rollout.steps import StepKind
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.planning import plan_changes
+from talos_stacks.lifecycle.rollout.plan import StepKind, UpdateFacts
+from talos_stacks.lifecycle.updates.pending import PendingChanges, plan_changes
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
 from talos_stacks.state.deployed import InstalledTalos
 from tests.components.changes.support import change_of, edit_node, versions

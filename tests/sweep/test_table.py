@@ -23,7 +23,9 @@ NOT_SWEPT = {
 }
 """The commands and resources that are not in the table, besides those that the careless operator leaves out."""
 NOT_REACHED = {
-    "It runs only after a failure, so the faults lead to it": ("talos_stacks/lifecycle/node/early_config.py::unstage",),
+    "It runs only after a failure, so the faults lead to it": (
+        "talos_stacks/lifecycle/node/config_markers.py::unstage",
+    ),
     "It needs a node without its images, as in lifecycle/health/test_pulling.py": (
         "talos_stacks/lifecycle/health/pull_retry.py::_PullRetry._restart",
     ),

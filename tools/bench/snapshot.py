@@ -19,10 +19,9 @@ import yaml
 from talos_stacks.cli.deployed import running_configs as running
 from talos_stacks.cli.errors import CliError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, SnapshotStorage
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
 from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.simulator.machine.pki import CertificateAuthority
@@ -55,7 +54,7 @@ class Downloads:
         """Write a stack file with the target as its only node."""
         self.size = 0
         self._target, self._folder, self._talosctl = target, folder, talosctl
-        self._recipient = keys.recipient_of(keys.new_identity())
+        self._recipient = settings.recipient_of(settings.new_identity())
         prefix = 24 if ipaddress.ip_address(target.address).version == 4 else 64
         node = {
             "name": target.name,

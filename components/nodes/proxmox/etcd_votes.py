@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import NODE_PROBE
 from talos_stacks.lifecycle.health.quorum import majority
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates

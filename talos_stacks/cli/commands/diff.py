@@ -34,7 +34,7 @@ from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.findings import FindingsError, plural
-from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machineconfig.provenance.lookup import Cause, OriginsTable, cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table

@@ -18,7 +18,7 @@ from talos_stacks.findings import did_you_mean, plural
 from talos_stacks.lifecycle.rollout.cni_switch import CniSwitch
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
-from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements
+from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 
 _ABOUT = """Drain and reboot nodes as a rollout does. Control plane nodes go one at a time, and only if etcd keeps
 quorum. The workers follow zone by zone.

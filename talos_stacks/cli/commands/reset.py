@@ -25,7 +25,7 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node, require_response
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure
-from talos_stacks.lifecycle.updates.comparison import Requirements
+from talos_stacks.lifecycle.updates.differences import Requirements
 from talos_stacks.topology import Migration, Node, Topology
 
 _ABOUT = """Erase a node's system partitions, including the local volumes in /var, and remove the node from the

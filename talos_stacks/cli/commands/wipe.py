@@ -12,9 +12,8 @@ from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.node.wipe import Wipe, plan_wipe, wipe
-from talos_stacks.lifecycle.node.wipe_plan import WipePlan
-from talos_stacks.lifecycle.updates.comparison import Requirements
+from talos_stacks.lifecycle.node.wipe import Wipe, WipePlan, plan_wipe, wipe
+from talos_stacks.lifecycle.updates.differences import Requirements
 
 _ABOUT = """Wipe data disks on a running node. All data on the named disks is lost, and the node reboots. The system
 disk is not touched; use `talos-stacks reset` for that.

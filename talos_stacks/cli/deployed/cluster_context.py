@@ -24,8 +24,8 @@ from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import possible_members
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements, compare
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
+from talos_stacks.lifecycle.updates.differences import Aspect, Requirements, compare
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state.deployed import DeployedState

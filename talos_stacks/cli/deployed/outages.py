@@ -21,8 +21,7 @@ from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_lock import hold_stack_lock, remove_killed_command_locks
 from talos_stacks.engine.statefiles import can_read_locks
 from talos_stacks.engine.tools import PULUMI, find_tool
-from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
-from talos_stacks.lifecycle.node.losses import describe_losses
+from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_losses
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck

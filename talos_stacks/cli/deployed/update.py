@@ -20,7 +20,7 @@ from talos_stacks.core.masking import mask
 from talos_stacks.core.private_keys import redact_keys
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.signals import shell_code
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan
 from talos_stacks.state.report import ProgramReport, ReportError, ReportFile, report_file
 
 PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.engine")

@@ -9,9 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots import settings
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, SnapshotStorage
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import read_secrets_yaml, write_secrets_yaml
 from talos_stacks.project import PROJECT
@@ -28,7 +27,7 @@ def keep_secrets(stack: PulumiStack, cluster: str, bundle: Bundle, storage: Snap
 
     The name has the end of the snapshots' public key, so that a later cluster of this stack gets another file.
     """
-    name = f"{cluster}-{keys.recipient_of(keys.derive_identity(bundle.etcd.key))[-8:]}{_SUFFIX}"
+    name = f"{cluster}-{settings.recipient_of(settings.derive_identity(bundle.etcd.key))[-8:]}{_SUFFIX}"
     with tempfile.TemporaryDirectory() as folder:
         config = Path(folder, name)
         result = stack.run(

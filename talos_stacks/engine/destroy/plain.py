@@ -25,7 +25,7 @@ from talos_stacks.engine.ports.port_keeper import PortKeeper
 from talos_stacks.engine.stack import PulumiError, PulumiStack, parse_json
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.state import StateIndex
 from talos_stacks.state.host_outage import marked_vms
 from talos_stacks.state.own_program import cluster_urns

@@ -8,10 +8,9 @@ from talos_stacks.engine.destroy.kept_secrets import keep_secrets
 from talos_stacks.engine.stack import PulumiStack, project_folder
 from talos_stacks.lifecycle.health.polling import WaitOptions, warn
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.names import snapshot_name
 from talos_stacks.lifecycle.snapshots.precaution import Precaution
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget, default_storage
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, snapshot_name
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState

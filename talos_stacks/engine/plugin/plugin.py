@@ -40,9 +40,9 @@ from talos_stacks.engine.plugin.log import EngineLog, stack_of
 from talos_stacks.engine.plugin.resources import resource_of
 from talos_stacks.engine.plugin.resources.base import Call, difference
 from talos_stacks.engine.plugin.values import plain, with_changes
-from talos_stacks.lifecycle.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.inputs import REPEAT
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
+from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.state import urn_name, urn_type
 
 if TYPE_CHECKING:
@@ -223,7 +223,7 @@ class Plugin(Provider):
     async def _take_snapshot(self, snapshot: "DestroySnapshot", urn: str) -> None:
         """Every deletion waits for this. Pulumi deletes a machine only after its Membership, so none is gone yet."""
         from talos_stacks.lifecycle.health.polling import WaitOptions  # these are slow to import
-        from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+        from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 
         try:
             async with self._open_ports():

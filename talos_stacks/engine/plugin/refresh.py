@@ -13,15 +13,13 @@ from talos_stacks.core.internal_variables import stacks_with_open_ports
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.plugin.unrefreshed import or_stored
 from talos_stacks.lifecycle.health.conditions import in_maintenance
-from talos_stacks.lifecycle.health.polling import Report, WaitOptions, all_of
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.health.reconfigure import UNVERIFIED, may_reconfigure, reconfigure_hint
+from talos_stacks.lifecycle.health.installation import UNVERIFIED, may_reconfigure, reconfigure_hint
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, all_of
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
-from talos_stacks.lifecycle.manifests.desired import read_desired_manifests, secret_references
+from talos_stacks.lifecycle.manifests.desired import Released, read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.prune import Pruner
-from talos_stacks.lifecycle.manifests.released import Released
 from talos_stacks.lifecycle.manifests.secrets import find_removed_secrets
 from talos_stacks.lifecycle.manifests.spec import INVENTORIED, STAGED, UNLISTED, Manifests, Secrets
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership

@@ -1,31 +1,49 @@
 """Move one node: drain it, try the new address, reboot it into its new config, and verify that the cluster follows.
 
+Talos updates the peer URL only while the node's own member is healthy (controllers/etcd/advertised_peer.go). A member
+that has missed 5,000 writes is healthy only after a snapshot, which the leader sends to the peer URL.
+
 Talos renews its certificates by itself. But etcd binds its addresses only when it starts, and pods on the host network
 keep the node's old IP, so the node must reboot. The other etcd members learn its new address before that.
 """
 
+import base64
 import math
-from collections.abc import Sequence
+import ssl
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.talos import ApplyMode, Credentials, address_map
+from talos_stacks.clients.talos import (
+    ApplyMode,
+    Client,
+    Credentials,
+    NotReady,
+    TalosError,
+    address_map,
+    etcd_direct,
+    tls,
+)
+from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.clients.talos.hardware import read_addresses
+from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.locate import Location
-from talos_stacks.lifecycle.address_move.peer_url import UPDATE_SECONDS, PeerUrl
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
-from talos_stacks.lifecycle.address_move.trial import AddressTrial, StagingTrial
 from talos_stacks.lifecycle.health.conditions import Condition, Unmet, healthy_node
 from talos_stacks.lifecycle.health.etcd_alarms import active_alarms
-from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.identity import require_own_member
+from talos_stacks.lifecycle.health.kubelet import renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, wait, warn
-from talos_stacks.lifecycle.health.try_mode import trial_end
 from talos_stacks.lifecycle.node import config_trial
+from talos_stacks.lifecycle.node.config_markers import trial_end
+from talos_stacks.lifecycle.node.config_trial import ConfigTrial
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
-from talos_stacks.lifecycle.node.lease_reader import LeaseReader
+from talos_stacks.lifecycle.node.lease_gate import LeaseReader
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
@@ -37,8 +55,132 @@ from talos_stacks.machineconfig.network_changes import (
     with_etcd_at,
     with_network_of,
 )
-from talos_stacks.machinery import Configuration, parse_configuration
+from talos_stacks.machinery import Configuration, KeyPair, client_certificate, parse_configuration
 from talos_stacks.topology import Topology
+
+
+class StagingTrial(ConfigTrial):
+    """A trial at the old address, which ends with the whole new config staged for the reboot."""
+
+    def __init__(
+        self, move: Move, tried: str, staged: str, seconds: int, credentials: Credentials, wait_options: WaitOptions
+    ) -> None:
+        super().__init__(move.old, tried, seconds, credentials, wait_options)
+        self._move, self._staged = move, staged
+
+    async def _keep(self, client: Client) -> bool:
+        """Staging a config stops the timer, and leaves the tried one active."""
+        if not await self._is_tried(client):
+            return False
+        await client.apply(self._staged, mode=ApplyMode.STAGED)
+        return True
+
+
+class AddressTrial(StagingTrial):
+    """A trial that starts at the old address and passes only at the new one.
+
+    The text of a tried config is unique, so only the node itself can return it.
+    """
+
+    async def _connect(self, query: Callable[[Client], Awaitable[bool | Unmet]]) -> bool | Unmet | None:
+        """Query the new address. The old one only counts after the revert, because a VM keeps it during the trial."""
+        result = await self._connect_to(self._move.new, query)
+        if result is None:
+            lost = self._lost
+            if await self._connect_to(self._move.old, self._is_tried) is False:
+                result = await self._connect_to(self._move.old, query)
+            self._lost = lost
+        return result
+
+
+UPDATE_SECONDS = 20
+"""How long the update may take before the reboot. Talos starts it as soon as it has the address."""
+_PEER_PORT = 2380
+_CLOCK_TOLERANCE = timedelta(minutes=10)
+
+
+class PeerUrl:
+    """The peer URL of a moving control plane, according to the other members."""
+
+    def __init__(
+        self, move: Move, config: str, peers: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions
+    ) -> None:
+        """``config`` has the etcd CA. ``peers`` are the other control planes, and there is at least one."""
+        self._move = move
+        self._config = config
+        self._peers = deque(peers)
+        self._credentials = credentials
+        self._wait_options = wait_options
+        self.is_current = Condition("etcd to have the new peer URL", self._update)
+        """The condition that the others know the new address. Each check tries to tell them through etcd itself."""
+
+    async def is_outdated(self) -> bool:
+        """Return whether the others know only the old address, or cannot tell."""
+        try:
+            async with self._wait_options.client_pool(self._credentials) as client_pool:
+                return await self._find_outdated_member(client_pool) is not None
+        except TalosError:
+            return True
+
+    async def wait_before_reboot(self) -> None:
+        """Wait for the update. A timeout is only a warning, because the move may be what repairs the member."""
+        wait_options = replace(self._wait_options, timeout=UPDATE_SECONDS)
+        try:
+            await wait([(self._move.old, [self.is_current])], self._credentials, wait_options=wait_options)
+        except NotReady as error:
+            warn(
+                self._wait_options.report,
+                f"{label(self._move.old)}: reboots before etcd has its new peer URL, so it cannot catch up by itself if"
+                f" it misses 5,000 writes: {error.seen} ({MANUAL}#if-a-moved-member-stays-out-of-etcd)",
+            )
+
+    async def _update(self, client_pool: ClientPool, _: Addressable) -> Unmet | None:
+        member = await self._find_outdated_member(client_pool)
+        if member is None:
+            return None
+        require_own_member(self._move.old, member, self._credentials.roster)
+        url = f"https://{format_host_port(self._move.new.address, _PEER_PORT)}"
+        try:
+            await etcd_direct.set_peer_urls(self._peers[0], self._etcd_context(), member.id, [*member.peer_urls, url])
+        except TalosError as error:
+            seen = f"etcd knows the member only at {self._move.old_address}, and {error.message}"
+            return Unmet(seen, self._describe_repairs(member))
+        return None
+
+    async def _find_outdated_member(self, client_pool: ClientPool) -> EtcdMember | None:
+        for member in await self._list_members(client_pool):
+            hosts = {urlsplit(url).hostname for url in member.peer_urls}
+            if self._move.old_address in hosts and self._move.new.address not in hosts:
+                return member
+        return None
+
+    async def _list_members(self, client_pool: ClientPool) -> Sequence[EtcdMember]:
+        """Query the peers until one answers, which then stays the first. Raises TalosError if none does."""
+        errors = []
+        for peer in list(self._peers):
+            try:
+                return await (await client_pool.client(peer)).etcd_members(local=True)
+            except TalosError as error:
+                errors.append(error)
+                self._peers.rotate(-1)
+        raise errors[0]
+
+    def _etcd_context(self) -> ssl.SSLContext:
+        encoded = parse_configuration(self._config).find("cluster", "etcd", "ca")
+        ca = KeyPair(base64.b64decode(encoded["crt"]).decode(), base64.b64decode(encoded["key"]).decode())
+        start = datetime.now(UTC) - _CLOCK_TOLERANCE
+        client = client_certificate(ca, "", "talos-stacks", lifetime=2 * _CLOCK_TOLERANCE, now=start)
+        return tls.client_context(ca.crt.encode(), client.crt.encode(), client.key.encode())
+
+    def _describe_repairs(self, member: EtcdMember) -> str:
+        peer, new = self._peers[0].address, self._move.new.address
+        return (
+            f"run `up` from a host that reaches port {etcd_direct.PORT} of {peer}, which keeps the node's data. Or"
+            f" erase its /var, including local volumes: run `talosctl -n {peer} etcd remove-member {member.id:x}`,"
+            f" then `talosctl -n {new} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL`, and then"
+            f" `up` ({MANUAL}#if-a-moved-member-stays-out-of-etcd)"
+        )
+
 
 _SECONDS_FOR_ETCD = UPDATE_SECONDS + 10
 """The part of a trial in which etcd learns the new address, and the config is staged."""

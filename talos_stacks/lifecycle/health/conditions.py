@@ -1,4 +1,8 @@
-"""Health conditions of a node. A check returns None if its condition holds, and otherwise an Unmet."""
+"""Health conditions of a node. A check returns None if its condition holds, and otherwise an Unmet.
+
+An API server adds itself to the Service ``kubernetes`` once its /readyz passes, and removes itself when it stops.
+Source: pkg/controlplane/controller/kubernetesservice in Kubernetes.
+"""
 
 import asyncio
 import contextlib
@@ -19,10 +23,35 @@ from talos_stacks.clients.talos.errors import (
 from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
-from talos_stacks.lifecycle.health import clocks, crashes, installation, kubelet, service_images, static_pods, user_pods
-from talos_stacks.lifecycle.health.api_membership import is_missing_from_service
-from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.health import clocks, etcd_alarms, installation, kubelet, pulling, static_pods
+from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
+
+_SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
+
+
+async def is_missing_from_service(client_pool: ClientPool, machine: Addressable) -> bool:
+    """Return whether the Service has none of the node's addresses. Raises TalosError and KubernetesError.
+
+    No API server can add itself during an etcd alarm, so none counts as missing then.
+    """
+    from talos_stacks.clients.kubernetes.client import Client, KubernetesError  # not needed in a preview
+
+    try:
+        async with await Client.of_node(client_pool, machine) as api:
+            found = await api.get(_SLICE)
+    except KubernetesError as error:
+        if error.status == HTTPStatus.NOT_FOUND:  # with --endpoint-reconciler-type=none
+            return False
+        raise
+    listed = {item for endpoint in found.get("endpoints") or () for item in endpoint["addresses"]}
+    if str(machine.address) in listed:
+        return False
+    own = await (await client_pool.client(machine)).resources("network", "AddressStatuses.net.talos.dev")
+    if not listed.isdisjoint(name.split("/")[1] for name in own):  # such as eth0/10.0.0.11/24
+        return False
+    return not await etcd_alarms.active_alarms(client_pool, [machine])
+
 
 IN_MAINTENANCE = "the node is in maintenance mode"
 
@@ -149,7 +178,7 @@ async def _booted(client_pool: ClientPool, machine: Addressable) -> Unmet | None
             return Unmet(f"{stage}; {obstacle.seen}", obstacle.hint)  # not final: this update may still repair it
     with contextlib.suppress(TalosError):
         client = await client_pool.client(machine)
-        if failures := await service_images.failed_pulls(client, await client.services()):
+        if failures := await pulling.failed_pulls(client, await client.services()):
             return failures[0]
     with contextlib.suppress(TalosError):
         if "etcd" in stage and (await (await client_pool.client(machine)).etcd_status()).is_learner:
@@ -189,14 +218,14 @@ async def _time_synchronized(client_pool: ClientPool, machine: Addressable) -> U
 async def _unhealthy(client: Client, name: str, service: Service | None) -> Unmet | None:
     if service and service.up:
         return None
-    if service and (failures := await service_images.failed_pulls(client, {name: service})):
+    if service and (failures := await pulling.failed_pulls(client, {name: service})):
         return failures[0]
     state = f"{name} is {service.state}" if service else f"the node has no {name} service"
     if service and service.state == "Running":
         state = f"{name} is running but not healthy"
     if service and service.message:
         state += f": {service.message}"
-    has_log = service is not None and service_images.has_started(service)
+    has_log = service is not None and pulling.has_started(service)
     return Unmet(state, f"see `talosctl -n {client.address} {f'logs {name}' if has_log else 'dmesg'}`")
 
 
@@ -205,7 +234,7 @@ async def _etcd_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet 
     service = (await client.services()).get("etcd")
     unmet = await _unhealthy(client, "etcd", service)
     if unmet and service and service.state != "Running" and service.has_crashed:
-        error = await crashes.last_error(client, service.id)
+        error = await kubelet.last_error(client, service.id)
         return replace(unmet, seen=f"{unmet.seen}; its last error: {error}") if error else unmet
     return unmet
 
@@ -213,10 +242,10 @@ async def _etcd_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet 
 async def _has_service_images(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     client = await client_pool.client(machine)
     services = await client.services()
-    for name in service_images.SERVICES:
+    for name in pulling.SERVICES:
         service = services.get(name)
         is_stopped_kubelet = name == "kubelet" and service is not None and service.state == "Failed"
-        if service is None or is_stopped_kubelet or not await service_images.has_image(client, service):
+        if service is None or is_stopped_kubelet or not await pulling.has_image(client, service):
             return await _booted(client_pool, machine) or await _unhealthy(client, name, service)
     return None
 
@@ -318,7 +347,7 @@ ETCD = Condition("etcd to be healthy", _etcd_healthy)
 KUBERNETES = Condition("the node's Kubernetes API to be ready", _kubernetes_ready)
 KUBELET = Condition("kubelet to be healthy", _kubelet_healthy)
 STATIC_PODS = Condition("the static pods to be ready", static_pods.unmet)
-USER_PODS = Condition("the changed static pods to run", user_pods.unmet)
+USER_PODS = Condition("the changed static pods to run", static_pods.user_pods_unmet)
 
 RUNS_KUBERNETES = (KUBELET, USER_PODS, STATIC_PODS, KUBERNETES)
 """A control plane runs Kubernetes with its current configuration. The order matters: /readyz is queried last, when

@@ -25,8 +25,8 @@ from talos_stacks.lifecycle.health import clocks, installation, quorum
 from talos_stacks.lifecycle.health.conditions import Condition, Unmet, in_maintenance
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_command
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
+from talos_stacks.lifecycle.health.pulling import JOIN_FAILURE
 from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
-from talos_stacks.lifecycle.health.service_images import JOIN_FAILURE
 
 DATA = "/var/lib/etcd/member/snap/db"
 WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"

@@ -13,8 +13,7 @@ from talos_stacks.clients.talos.errors import WrongMachineError
 from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.core.machine_identity import Roster, is_same_host
-from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.health.probes import COMMAND_PROBE, NODE_PROBE
+from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, NODE_PROBE, label
 
 _PROBE = replace(NODE_PROBE, attempts=1)
 """A dead node must not delay a repair. A slow one is still checked before the call that changes it."""

@@ -1,9 +1,12 @@
-"""Observe a node's first installation, and name the ways in which it fails.
+"""Observe a node's first installation, name the ways in which it fails, and let the user confirm a new one.
+
+A machine in maintenance mode has a self-signed certificate, so anyone on the network path can pose as one.
 
 With machine.install, a failed installer reboots the machine. It returns to maintenance mode, or halts if the disk was
 already partitioned. With an UnattendedInstallConfig, Talos keeps the config and retries forever.
 """
 
+import os
 import re
 from dataclasses import replace
 
@@ -13,8 +16,23 @@ from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as InstallStatus
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.health.pulling import INSTALLER, FailedPull, logged_error
-from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.health.unmet import Unmet
+
+RECONFIGURE = "TALOS_STACKS_RECONFIGURE"
+"""The environment variable that names, separated by commas, the nodes that may get a config without verification."""
+UNVERIFIED = "claims to be in maintenance mode, but may be an impostor at the address of a configured node"
+
+
+def may_reconfigure(name: str) -> bool:
+    """Return whether the user has confirmed that this node is in maintenance mode."""
+    return name in os.environ.get(RECONFIGURE, "").replace(",", " ").split()
+
+
+def reconfigure_hint(*names: str, stack: str = "") -> str:
+    """Return how to configure nodes again that are back in maintenance mode."""
+    command = f"{RECONFIGURE}={','.join(names)} talos-stacks up --refresh" + (f" --stack {stack}" if stack else "")
+    return f"if the console shows maintenance mode too, run `{command}`"
+
 
 GUIDE = "docs/reference/errors.md#a-failed-installation"
 SILENT_HINT = f"check its console: the machine halts if the installer failed after partitioning the disk ({GUIDE})"

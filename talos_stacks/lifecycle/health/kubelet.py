@@ -1,21 +1,57 @@
-"""Check that the kubelet that runs was started with the machine's current configuration.
+"""Check the kubelet: that it runs the current configuration and renews its Lease, and why a component exited.
 
 Talos restarts the kubelet whenever its spec or its secrets (CAs, bootstrap token, endpoint) change.
+
+Nothing else shows in time that a node is cut off from the API servers: Talos keeps reporting it as ready, and its Node
+stays Ready for most of a minute. The kubelet renews the Lease when it starts, and then after each quarter of
+nodeLeaseDurationSeconds. It retries a failure within 7 s. It writes the time of its own clock, and it writes the
+duration only when it creates the Lease.
+Source: pkg/kubelet/kubelet.go and component-helpers/apimachinery/lease/controller.go of Kubernetes.
 """
 
 import contextlib
-from dataclasses import replace
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
+from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import TalosError
+from talos_stacks.clients.talos.errors import TalosError, redact
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import KubeletSpecSpec
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.models import Service
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.lifecycle.health import controllers, crashes
+from talos_stacks.lifecycle.health import clocks, propagation
 from talos_stacks.lifecycle.health.propagation import changed_since, is_pending
 from talos_stacks.lifecycle.health.unmet import Unmet
+
+_TAIL = 20  # lines
+_CRI_PREFIX = re.compile(r"\S+ std(?:out|err) [FP] ?")
+_ERROR = re.compile(r'^(?:Error:|error:|panic:|[EF]\d{4} )|"err":')
+_KLOG_HEADER = re.compile(r"^[EF]\d{4} [^\]]*\] ")
+_UNKNOWN_FLAG = re.compile(r"unknown flag: --([\w-]+)")
+_INVALID_VALUE = re.compile(r'invalid argument "(.*)" for "(?:-\w, )?--([\w-]+)" flag')
+
+
+async def last_error(client: Client, name: str, *, container: bool = False) -> str:
+    """Return the last error in the log of a service or container, redacted; empty if there is no log."""
+    try:
+        log = await client.logs(name, container=container, tail=_TAIL)
+    except TalosError:
+        return ""
+    lines = [text for line in log.splitlines() if (text := _CRI_PREFIX.sub("", line, count=1).strip())]
+    errors = [line for line in lines if _ERROR.search(line)] or lines
+    return redact(_KLOG_HEADER.sub("", errors[-1]).replace('\\"', '"')) if errors else ""
+
+
+def rejects_flag(error: str, command: Sequence[str]) -> bool:
+    """Return whether an error rejects a flag of this command line, so that every restart will fail too."""
+    if unknown := _UNKNOWN_FLAG.search(error):
+        return any(word.startswith(f"--{unknown[1]}=") for word in command)
+    invalid = _INVALID_VALUE.search(error)
+    return invalid is not None and f"--{invalid[2]}={invalid[1]}" in command
+
 
 _CONTROLLERS = r"k8s\.Kubelet(Config|Spec|Service)Controller"
 
@@ -27,7 +63,7 @@ async def outdated(client: Client, kubelet: Service) -> Unmet | None:
     secrets = (await client.resources("secrets", "KubeletSecrets.secrets.talos.dev")).values()
     # Every change since the boot counts, because the kubelet may have restarted with its old files.
     if any(changed_since(resource, 0) for resource in (*configs, *specs, *secrets)) and (
-        unmet := await controllers.failure(client, _CONTROLLERS, "the kubelet's settings")
+        unmet := await propagation.failure(client, _CONTROLLERS, "the kubelet's settings")
     ):
         return unmet
     for resource in (*specs, *secrets):
@@ -54,10 +90,38 @@ def registration_hint(machine: Addressable) -> str:
 
 async def with_last_error(client: Client, kubelet: Service, unmet: Unmet) -> Unmet:
     """Add the last error of a kubelet that has exited to the report that it is unhealthy."""
-    if not kubelet.has_crashed or not (error := await crashes.last_error(client, kubelet.id)):
+    if not kubelet.has_crashed or not (error := await last_error(client, kubelet.id)):
         return unmet
     final = False
     with contextlib.suppress(TalosError):
         specs = (await client.resources(KUBELET.namespace, KUBELET.resource)).values()
-        final = any(crashes.rejects_flag(error, KubeletSpecSpec.FromString(spec.spec).args) for spec in specs)
+        final = any(rejects_flag(error, KubeletSpecSpec.FromString(spec.spec).args) for spec in specs)
     return replace(unmet, seen=f"{unmet.seen}; its last error: {error}", final=final)
+
+
+DEFAULT_DURATION = 40
+"""The default of nodeLeaseDurationSeconds."""
+_DURATION = ("machine", "kubelet", "extraConfig", "nodeLeaseDurationSeconds")
+
+
+@dataclass(frozen=True)
+class Heartbeat:
+    """A Node and the last renewal of its Lease, as Unix time on the node's clock. That is 0 without a Lease."""
+
+    node: nodes.Node
+    renewed: float
+
+    async def age(self, client: Client) -> float | None:
+        """Return the seconds since the renewal by the node's own clock, or None if that cannot be read."""
+        now = await clocks.node_time(client)
+        return now.timestamp() + 1 - self.renewed if now else None  # The node's time is rounded down.
+
+
+def renewal_timeout(config: str) -> float:
+    """Return the seconds within which a working kubelet with this machine config renews its Lease: two intervals."""
+    duration = None
+    if _DURATION[-1] in config:  # Few configs have the key, and the parser is slow to import and to run.
+        from talos_stacks.machinery import parse_configuration
+
+        duration = parse_configuration(config, lenient=True).find(*_DURATION)
+    return max(DEFAULT_DURATION, duration if isinstance(duration, int) else 0) / 2

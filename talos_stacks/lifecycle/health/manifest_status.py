@@ -13,11 +13,41 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest, ExtraManifestsConfigSpec, ManifestStatusSpec
 from talos_stacks.clients.talos.manifests import describe_manifest, name_of, parse_objects
 from talos_stacks.clients.talos.models import Resource
-from talos_stacks.lifecycle.health import controllers
-from talos_stacks.lifecycle.health.controllers import LogEntry
-from talos_stacks.lifecycle.health.manifest_errors import is_permanent, quotable_part
-from talos_stacks.lifecycle.health.propagation import changed_since, is_recent
+from talos_stacks.lifecycle.health import propagation
+from talos_stacks.lifecycle.health.propagation import LogEntry, changed_since, is_recent
 from talos_stacks.lifecycle.health.unmet import Unmet
+
+_PERMANENT = (
+    r"bad response code: 40[0-4]",
+    r"error converting manifest to JSON(?:: yaml: line \d+)?",
+    r"error loading JSON manifest into unstructured(?:: Object 'Kind' is missing)?",
+    r"is invalid(?:: \[?[\w.\[\]]+: (?:\w+ value|Forbidden|Too long))?",
+    r"\.[\w.]+: field not declared in schema",
+)
+_OTHERS = (
+    r"error (?:downloading|updating manifests|getting inventory)",
+    r"error creating (?:mapping for object )?[\w.-]*/\w+/\w+/[\w.:-]*\w",
+    r'no matches for kind "\w+" in version "[\w./-]+"',
+    r'namespaces "[\w-]+" not found',
+    r'(?:failed calling|admission) webhook "[\w.-]+"(?: denied the request)?',
+    r"bad response code: \d+",
+    r"x509: [a-z ]+[a-z]",
+    r"no such host|server misbehaving|connection refused|connection reset|network is unreachable|no route to host",
+    r"i/o timeout|TLS handshake timeout|context deadline exceeded|is forbidden|failed to create typed patch object",
+)
+_QUOTABLE = re.compile("|".join((*_PERMANENT, *_OTHERS)))
+
+
+def quotable_part(error: str) -> str:
+    """Return the phrases of an error that are known to hold no value."""
+    lines = (": ".join(dict.fromkeys(_QUOTABLE.findall(line))) for line in error.splitlines())
+    return "; ".join(filter(None, lines))
+
+
+def is_permanent(error: str) -> bool:
+    """Return whether Talos's retries will fail in the same way."""
+    return any(re.search(pattern, error) for pattern in _PERMANENT)
+
 
 _LOADER, _APPLIER = "k8s.ExtraManifestController", "k8s.ManifestApplyController"
 _FROM_CONFIG = re.compile(r"99-|\d+-\w+://")
@@ -50,7 +80,7 @@ async def unloaded_manifests(client: Client, shown: Container[str] | None) -> li
     suspects = [key for key, resource in listed.items() if _may_be_outdated(resource, declared.get(key), config)]
     if not (missing or suspects):
         return []
-    log = await controllers.read_log(client, _LOADER)
+    log = await propagation.read_log(client, _LOADER)
     failure = _last_failure(log, config.changed)
     # A controller that is busy or failing logs regularly. After a quiet period, the content was already the same.
     if not await is_recent(client, max([config.changed, *(entry.time for entry in log)])):
@@ -75,9 +105,9 @@ async def unapplied_manifests(client: Client) -> list[Unmet]:
     applied = {
         key for status in statuses.values() for key in ManifestStatusSpec.FromString(status.spec).manifests_applied
     }
-    log = await controllers.read_log(client, _APPLIER)
+    log = await propagation.read_log(client, _APPLIER)
     failure = _last_failure(log, max(resource.changed for resource in listed.values()))
-    is_failing = controllers.current_failure(log) is not None
+    is_failing = propagation.current_failure(log) is not None
     # The status keeps the name of a manifest whose new content fails.
     if applied >= listed.keys() and not (failure and is_failing and "error creating" in failure.error):
         return []

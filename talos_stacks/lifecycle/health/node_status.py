@@ -13,8 +13,7 @@ from talos_stacks.clients.talos.models import MachineStatus, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.installation import failed_installer_pull, unattended_installation
-from talos_stacks.lifecycle.health.pulling import FailedPull
-from talos_stacks.lifecycle.health.service_images import failed_pulls
+from talos_stacks.lifecycle.health.pulling import FailedPull, failed_pulls
 
 _ACTIVE, _PERSISTENT = "v1alpha1", "persistent"
 

@@ -2,7 +2,9 @@
 
 import asyncio
 import contextlib
+import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
@@ -19,8 +21,45 @@ from talos_stacks.lifecycle.health.conditions import (
     first_unmet,
     in_maintenance,
 )
-from talos_stacks.lifecycle.health.shared_connections import share
 from talos_stacks.lifecycle.health.unmet import Unknown
+
+
+@dataclass
+class _Block:
+    task: object
+    pools: list[ClientPool] = field(default_factory=list)
+
+
+_BLOCK: ContextVar[_Block | None] = ContextVar("shared connections", default=None)
+
+
+@contextlib.asynccontextmanager
+async def shared_connections() -> AsyncIterator[None]:
+    """Keep the client pools of this task's waits open until the block ends. Other tasks use their own.
+
+    No node may change inside the block: an open connection survives a firewall or CA that blocks new ones.
+    """
+    block = _Block(asyncio.current_task())
+    token = _BLOCK.set(block)
+    try:
+        yield
+    finally:
+        _BLOCK.reset(token)
+        for pool in block.pools:
+            await pool.__aexit__()
+
+
+def share(new: ClientPool) -> contextlib.AbstractAsyncContextManager[ClientPool]:
+    """Return the unused pool ``new``, or inside `shared_connections` the block's pool with the same settings."""
+    block = _BLOCK.get()
+    if block is None or block.task is not asyncio.current_task():
+        return new
+    for pool in block.pools:
+        if pool.has_settings_of(new):
+            return contextlib.nullcontext(pool)
+    block.pools.append(new)
+    return contextlib.nullcontext(new)
+
 
 T = TypeVar("T")
 Report = Callable[[str], None]
@@ -227,3 +266,18 @@ def assume(answer: T | Unknown, value: T, report: Report, consequence: str) -> T
 def label(machine: Addressable) -> str:
     """Return ``name (address)``, as messages name a node."""
     return f"{machine.name} ({machine.address})"
+
+
+NO_RETRY = Backoff(first=math.inf)
+"""Ends a wait after its first poll."""
+
+NODE_PROBE = WaitOptions(timeout=5)
+"""For a query that is repeated for every node, so that an unreachable target must cost little."""
+QUICK_PROBE = WaitOptions(timeout=10)
+"""For a query that must not hold up a repair, or the report of an error."""
+COMMAND_PROBE = WaitOptions(timeout=20, attempts=2)
+"""For the few queries of a command that a user waits for."""
+ONE_TRY = WaitOptions(timeout=10, backoff=NO_RETRY)
+"""For a query whose result is only advice."""
+ONE_SLOW_TRY = WaitOptions(timeout=40, backoff=NO_RETRY)
+"""For a query whose failure can stop a rollout, so that a slow node must not count as a failed one."""

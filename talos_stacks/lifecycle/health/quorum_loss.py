@@ -13,8 +13,8 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.etcd import UnknownMember
+from talos_stacks.lifecycle.health.installation import RECONFIGURE, may_reconfigure
 from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE, may_reconfigure
 
 
 class EtcdDataState(Enum):

@@ -3,13 +3,144 @@
 A test fails for a key that no row names.
 """
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.lifecycle.inspection import probes
+from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
+from talos_stacks.clients.talos.errors import redact
+from talos_stacks.clients.talos.system import read_security_state
+from talos_stacks.lifecycle.health.manifest_status import manifest_faults
+from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, find_room, select_disks
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
-from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.inspection.fit import fault_of_installed_node
+from talos_stacks.lifecycle.inspection.links import link_faults
+from talos_stacks.machineconfig.disk_settings import VolumeSettings, install_disk, volume_settings
+from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.schematic import installed_schematic
+from talos_stacks.machinery import Configuration
+from talos_stacks.topology import Node, Topology
+
+_VOLUME_HINT = "see docs/reference/errors.md#a-failed-volume"
+
+
+@dataclass(frozen=True)
+class RunningNode:
+    """A node under inspection."""
+
+    topology: Topology
+    node: Node
+    client: Client
+    config: Configuration
+    """The config that should be in effect. It is empty if the client's role cannot read it."""
+
+
+async def probe_volumes(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require the phase ready for each volume, with the filesystem and encryption of the config. Note unused room."""
+    statuses = await hardware.read_volumes(running.client)
+    has_partitions = any(status.parent_location for status in statuses.values())
+    contents = await hardware.read_discovered(running.client) if has_partitions and running.config.complete else ()
+    for volume in volume_settings(running.config):
+        status = statuses.pop(volume.id, None)
+        for fault in _volume_faults(volume, status) if status is not None else ():
+            yield fault
+        if status is not None and (room := find_room(volume, status, contents)) and room.can_grow:
+            hint = f"Talos grows a volume only at boot, so run `talos-stacks reboot {running.node.name}`"
+            yield Fault(f"volume {volume.id}", str(room), hint, "its disk's size", blocks=False)
+        if status is None and not volume.is_system:
+            yield Fault(f"volume {volume.id}", "has no VolumeStatus", _VOLUME_HINT, repr(volume))
+    for name, status in statuses.items():
+        if status.phase == status.FAILED:
+            yield Fault(f"volume {name}", hardware.describe_volume(status), _VOLUME_HINT, blocks=False)
+
+
+def _volume_faults(volume: VolumeSettings, status: hardware.VolumeStatus) -> Iterator[Fault]:
+    def fault(problem: str, *, blocks: bool = True, is_pending: bool = False) -> Fault:
+        return Fault(f"volume {volume.id}", problem, _VOLUME_HINT, repr(volume), blocks, is_pending)
+
+    keys = tuple(status.configured_encryption_keys)
+    filesystem = {status.XFS: "xfs", status.EXT4: "ext4", status.BTRFS: "btrfs"}.get(status.filesystem)
+    if status.phase != status.READY:
+        if not (volume.is_system and status.phase == status.MISSING):  # IMAGECACHE exists only if an image has one
+            yield fault(
+                hardware.describe_volume(status), is_pending=status.phase not in (status.FAILED, status.MISSING)
+            )
+    elif volume.key_types and status.location and not status.encryption_provider:
+        yield fault("is not encrypted")
+    elif status.encryption_failed_syncs:
+        yield fault(f"lacks an encryption key: {redact('; '.join(status.encryption_failed_syncs))}")
+    elif keys and volume.key_types and keys != volume.key_types:
+        yield fault(f"keeps the encryption keys {', '.join(keys)} until the next reboot", blocks=False)
+    elif filesystem and volume.filesystem not in ("", "none", filesystem):
+        yield fault(f"is formatted as {filesystem}, so it fails at the next boot", blocks=False)
+
+
+async def probe_system_disk(running: RunningNode) -> AsyncIterator[Fault]:
+    """Compare the disk that Talos runs from with the install disk. Only a new installation can change it."""
+    selector = install_disk(running.config) if running.node.selected_disk else None
+    if selector is None:
+        return
+    system_disk = await hardware.read_system_disk(running.client)
+    if not system_disk or selector.text == system_disk:
+        return
+    matches = select_disks(selector.expression, await hardware.read_disks(running.client))
+    if matches is not None and all(disk.dev_path != system_disk for disk in matches):
+        problem = f"does not select {system_disk}, which Talos runs from"
+        yield Fault(INSTALL_DISK, problem, MOVE_HINT, selector.text, blocks=False)
+
+
+async def probe_links(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require each link, with its members, MTU, static addresses and routes."""
+    client, settings = running.client, [link for link in link_settings(running.config) if not link.is_ignored]
+    if settings:
+        addresses = await hardware.read_addresses(client) if any(link.addresses for link in settings) else ()
+        routes = await hardware.read_routes(client) if any(link.routes for link in settings) else ()
+        for fault in link_faults(settings, await hardware.read_links(client), addresses, routes):
+            yield fault
+
+
+async def probe_kernel_arguments(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require the image's arguments on the kernel's command line, once the node runs that image."""
+    image, client = running.topology.image_of(running.node), running.client
+    wanted = [word for argument in image.extra_kernel_args for word in argument.split()]
+    if not (wanted and running.config.complete) or await client.schematic() != installed_schematic(image):
+        return
+    if (await client.version()).mode == "container":  # it has the kernel of its host
+        return
+    actual = (await client.read("/proc/cmdline")).decode(errors="replace").split()
+    for index, word in enumerate(wanted):
+        key = word.partition("=")[0]
+        is_deleted = word.startswith("-") or {f"-{key}", f"-{word}"} & set(wanted[index:])
+        if not is_deleted and not {word, word.removesuffix("=")} & set(actual):
+            hint = "the boot loader did not take it from the image; the next Talos upgrade writes it again"
+            yield Fault(f"kernel argument {key}", "is not in /proc/cmdline", hint, word)
+
+
+async def probe_secure_boot(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require Secure Boot if the image is for it. Such an image also boots on firmware that verifies nothing."""
+    is_wanted = running.topology.image_of(running.node).secure_boot
+    if is_wanted and not (await read_security_state(running.client)).secure_boot:
+        yield fault_of_installed_node(running.topology, running.node, running.config)
+
+
+async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require each extension service to run, or to have finished."""
+    for name, service in (await running.client.services()).items():
+        is_up = service.state in ("Finished", "Skipped") or (
+            service.state == "Running" and service.healthy is not False
+        )
+        if name.startswith("ext-") and not is_up:
+            yield Fault(
+                f"service {name}",
+                f"is {service.state}: {redact(service.message)}",
+                f"see `talosctl -n {running.node.address} logs {name}`",
+                is_pending=service.state != "Failed" and not service.has_crashed,
+            )
+
+
+async def probe_manifests(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require a control plane to have loaded and applied its manifests."""
+    for unmet in await manifest_faults(running.client) if running.node.is_controlplane else ():
+        yield Fault("manifests", unmet.seen, unmet.hint, unmet.seen)
 
 
 @dataclass(frozen=True)
@@ -25,28 +156,26 @@ class Effect:
 
 _LINK = "{name,mtu,vlan.*,bond.members}"
 _BOND_OPTIONS = "bond.{mode,lacpRate,miimon,xmitHashPolicy}"
-SECURE_BOOT = Effect("Secure Boot state", "images.secureBoot", "`SecurityState`", probes.probe_secure_boot)
+SECURE_BOOT = Effect("Secure Boot state", "images.secureBoot", "`SecurityState`", probe_secure_boot)
 GATED = (
     Effect(
         "volumes and encryption",
         "platform.volumes.* nodes.{disks.*,volumes.*,ephemeral.*,diskEncryption.*}",
         "`VolumeStatus`: the phase, the filesystem, the encryption provider and its keys",
-        probes.probe_volumes,
+        probe_volumes,
     ),
-    Effect("system disk", "nodes.installDisk.*", "`SystemDisk` and `Disk`", probes.probe_system_disk),
+    Effect("system disk", "nodes.installDisk.*", "`SystemDisk` and `Disk`", probe_system_disk),
     Effect(
         "links",
         f"platform.link.{_LINK} nodes.link.{_LINK} nodes.{{address,interface,customLinks}} zones.{{network,gateway}}"
         " network.{nodes,gateway,interface} nodes.otherLinks.{addresses,mtu,dummy,port.*,routes.*,bond.members}"
         " nodes.otherLinks.bridge.ports nodes.otherLinks.vlans.{id,mtu,addresses,routes.*}",
         "`LinkStatus`, `AddressStatus` and `RouteStatus`",
-        probes.probe_links,
+        probe_links,
     ),
     SECURE_BOOT,
-    Effect("kernel arguments", "images.extraKernelArgs", "`/proc/cmdline`", probes.probe_kernel_arguments),
-    Effect(
-        "extension services", "images.extensions", "The state of each `ext-` service", probes.probe_extension_services
-    ),
+    Effect("kernel arguments", "images.extraKernelArgs", "`/proc/cmdline`", probe_kernel_arguments),
+    Effect("extension services", "images.extensions", "The state of each `ext-` service", probe_extension_services),
 )
 """The effects that the health gate checks after each change of a node."""
 PROBED = (
@@ -55,7 +184,7 @@ PROBED = (
         "manifests",
         "manifests.* kubelet.servingCertificates.* network.{cni,kubeProxy}",
         "`Manifest` and `ManifestStatus`. The sync of the manifests is their gate.",
-        probes.probe_manifests,
+        probe_manifests,
     ),
 )
 """The effects that `status` checks."""

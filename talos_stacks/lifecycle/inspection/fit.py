@@ -1,20 +1,101 @@
-"""Check that a machine config fits a machine's hardware, before the config is applied."""
+"""Check that a machine config fits a machine's hardware and erases no data, before the config is applied.
+
+Talos binds such a key to PCR 7, which measures the Secure Boot state. If that state changes, the key unlocks nothing.
+"""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.hardware import Hardware, is_drive, is_physical, read_hardware
+from talos_stacks.clients.talos.hardware import MBR, Hardware, is_drive, is_physical, read_hardware
 from talos_stacks.clients.talos.system import read_security_state
-from talos_stacks.lifecycle.inspection.disk_contents import data_fault
+from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, erased_disks, format_size
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
 from talos_stacks.lifecycle.inspection.links import carrier_faults, port_faults
-from talos_stacks.lifecycle.inspection.secure_boot import fault_before_sealing, sealed_volumes
+from talos_stacks.machineconfig.checks.waivers import NODE_FAULT
 from talos_stacks.machineconfig.disk_settings import install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.topology import Node, Topology
+
+DISK_DATA = "data on installDisk"
+_BOOT_LABELS = frozenset(("EFI", "BIOS", "BOOT", "META", "STATE"))
+_SYSTEM_LABELS = _BOOT_LABELS | {"EPHEMERAL", "IMAGECACHE", "ETCD", "CRI", "KUBELET", "LOG"}
+_NEVER_A_SYSTEM = frozenset(("bluestore", "zfs", "iso9660"))
+_NEVER_TALOS = _NEVER_A_SYSTEM | {"lvm2-pv"}
+_MAX_BIOS_BOOT = 8 << 20  # bytes: GRUB's partition, which has no filesystem
+
+
+def foreign_formats(hardware: Hardware, path: str, *, rejoins: bool = False) -> list[str]:
+    """Return the formats on a disk, without Talos's partitions. A node that ``rejoins`` owns the volumes there too."""
+    items = [item for item in hardware.contents if path in (item.dev_path, item.parent_dev_path)]
+    was_system_disk = any(item.partition_label in _BOOT_LABELS for item in items)
+    own_volumes = ("s-", "u-", "r-") if rejoins else ("s-",)
+    formats = set()
+    for item in items:
+        if item.partition_label in _SYSTEM_LABELS and item.name not in _NEVER_TALOS:
+            continue
+        if was_system_disk and item.partition_label.startswith(own_volumes):
+            continue
+        if item.name or item.parent_dev_path:
+            formats.add(item.name or "partition")
+    return sorted(formats - {"gpt"})
+
+
+def data_fault(
+    hardware: Hardware, path: str, node: str, *, replaces_system: bool = False, rejoins: bool = False
+) -> Fault | None:
+    """Return the fault of installing to a disk with data. ``replaces_system`` allows erasing an operating system."""
+    formats = foreign_formats(hardware, path, rejoins=rejoins)
+    if not formats:
+        return None
+    problem = f"{path} has {'+'.join(formats)}, which the installation would erase"
+    may_boot = MBR in formats or _has_boot_partition(hardware, path)
+    if replaces_system and may_boot and _NEVER_A_SYSTEM.isdisjoint(formats):
+        return Fault(DISK_DATA, problem, "it is taken for the system disk of the kubeadm node", path, blocks=False)
+    waiver = f"{{ check: {NODE_FAULT}, node: {node}, value: {DISK_DATA}, reason: not needed }}"
+    hint = f"select another disk, or to erase this one, add to waivers: {waiver}"
+    return Fault(DISK_DATA, problem, hint, path, destroys_data=True)
+
+
+def _has_boot_partition(hardware: Hardware, path: str) -> bool:
+    partitions = (item for item in hardware.contents if item.parent_dev_path == path)
+    return any(item.name == "vfat" or (not item.name and item.size <= _MAX_BIOS_BOOT) for item in partitions)
+
+
+_TURN_ON = "enroll the image's keys and turn it on in the firmware"
+_GUIDE = "docs/how-to/bare-metal.md#secure-boot"
+SECURE_BOOT_OFF = Fault("secureBoot", "Talos reports that Secure Boot is off", f"{_TURN_ON} ({_GUIDE})")
+
+
+def sealed_volumes(topology: Topology, node: Node, config: Configuration) -> list[str]:
+    """Return the volumes whose TPM key depends on the Secure Boot that the node's image is meant for."""
+    if not topology.image_of(node).secure_boot:
+        return []
+    return [volume.id for volume in volume_settings(config) if volume.is_sealed_to_secure_boot]
+
+
+def fault_of_installed_node(topology: Topology, node: Node, config: Configuration) -> Fault:
+    """Return ``SECURE_BOOT_OFF``, with a hint that does not lock the node's disks."""
+    if volumes := sealed_volumes(topology, node, config):
+        danger = f"do not turn it on yet, because the TPM key would no longer unlock {join_names(volumes)}"
+    elif not config.complete:
+        danger = "if the node has a TPM key, do not turn it on yet, because that key would no longer unlock the disks"
+    else:
+        return SECURE_BOOT_OFF
+    steps = f"first change to a nodeID or kms key, then {_TURN_ON}, and then add the TPM key again ({_GUIDE})"
+    return replace(SECURE_BOOT_OFF, hint=f"{danger}; {steps}")
+
+
+def fault_before_sealing(*, rejoins: bool) -> Fault:
+    """Return the fault of a machine without Secure Boot that is about to seal its first TPM key."""
+    problem = "Secure Boot is off, and a TPM key that is sealed now would no longer unlock the disks once it is on"
+    if rejoins:  # It may have run this way before, and its data volumes may have such a key.
+        hint = f"leave it off until you have changed to another key ({_GUIDE})"
+        return replace(SECURE_BOOT_OFF, problem=problem, hint=hint, blocks=False)
+    return replace(SECURE_BOOT_OFF, problem=problem, hint=f"{_TURN_ON} first, or use another kind of key ({_GUIDE})")
+
 
 REJECTED = "machine config"
 """The subject of a fault from the dry run."""

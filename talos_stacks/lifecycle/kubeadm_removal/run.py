@@ -1,9 +1,14 @@
 """Remove one kubeadm machine: observe its state, take the next step, and repeat."""
 
-from collections.abc import Awaitable, Callable, Mapping
+import time
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
 from functools import partial
 
-from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, pods
+from talos_stacks.clients.kubernetes.kube_vip import read_kube_vip
+from talos_stacks.clients.kubernetes.pods import Pod
 from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
@@ -11,18 +16,110 @@ from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.kubeadm_removal.kube_vip import KubeVipProbe
 from talos_stacks.lifecycle.kubeadm_removal.marker import removal_annotation
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power, listening_services
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
-from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
-from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor, wait_until_connected
-from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
+from talos_stacks.lifecycle.kubeadm_removal.successors import (
+    wait_for_successor,
+    wait_until_connected,
+    wait_until_interoperable,
+)
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context, poll_api
 from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.platforms.clients import CHECKED_BY_PROGRAM, platform_client
+
+_MIN_VOTERS = 3
+"""The smallest etcd cluster that keeps quorum when one voter is down."""
+
+
+class KubeadmRemovalStep(Enum):
+    """A step of the removal. The values appear in messages."""
+
+    POWER_OFF = "drain and power off"
+    LEAVE = "drain and remove from etcd"
+    REMOVE = "remove from etcd"
+    DELETE_NODE = "delete the Node"
+    NOTHING = "nothing"
+
+
+@dataclass(frozen=True)
+class KubeadmObservation:
+    """Whether the machine is ``on``, is an etcd ``member`` and has a ``node``, and the number of etcd ``voters``."""
+
+    on: bool
+    member: bool
+    voters: int
+    node: bool
+
+
+def next_step(observed: KubeadmObservation) -> KubeadmRemovalStep:
+    """Return the next step.
+
+    A control plane is powered off before it leaves etcd. Otherwise its API server would return errors while a load
+    balancer with a TCP health check still uses it. With two voters that would lose quorum, so it leaves first.
+    """
+    if observed.member and observed.on and observed.voters < _MIN_VOTERS:
+        return KubeadmRemovalStep.LEAVE
+    if observed.on:
+        return KubeadmRemovalStep.POWER_OFF
+    if observed.member:
+        return KubeadmRemovalStep.REMOVE
+    return KubeadmRemovalStep.DELETE_NODE if observed.node else KubeadmRemovalStep.NOTHING
+
+
+_STABLE_SECONDS = 10.0
+"""kube-vip has no readiness probe by default, so a pod that keeps crashing is ready for a moment after each start."""
+_HINT = (
+    "the endpoint would disappear with this machine; see the logs of kube-vip's pods, make sure that its DaemonSet"
+    " selects and tolerates the Talos control plane nodes, and remove vip_interface if their link has another name"
+)
+
+
+class KubeVipProbe:
+    """Polls the pods of kube-vip's DaemonSet. A static pod needs no successor, because Talos takes over its address."""
+
+    def __init__(self, talos_control_planes: Sequence[NodeRef]) -> None:
+        self._addresses = {node.name: node.address for node in talos_control_planes}
+        self._ready_since: dict[tuple[str, int], float] = {}
+
+    async def poll(self, client: Client) -> Unmet | None:
+        """Return an address for which no Talos control plane node runs kube-vip. Raises KubernetesError."""
+        holders = _holders_by_address(await pods.all_pods(client))
+        if not holders:
+            return None
+        matched = nodes.match(self._addresses, list(await nodes.nodes(client)))
+        names = {node.name for node in matched.values() if node.ready and not node.is_foreign}
+        for address, own in holders.items():
+            on_talos = [pod for pod in own if pod["spec"].get("nodeName") in names]
+            if max(map(self._seconds_ready, on_talos), default=-1) < _STABLE_SECONDS:
+                seen = "; ".join(map(pods.describe, on_talos)) or "no ready Talos control plane node has a kube-vip pod"
+                return Unmet(seen, _HINT, f"kube-vip to keep running for {address} on a Talos control plane node")
+        return None
+
+    def _seconds_ready(self, pod: Pod) -> float:
+        """Return for how long the polls have found a pod ready without a restart, or -1 if it is not ready."""
+        metadata = pod["metadata"]
+        containers = (pod.get("status") or {}).get("containerStatuses") or ()
+        run = (metadata["uid"], sum(container.get("restartCount", 0) for container in containers))
+        if not pods.is_ready(pod) or metadata.get("deletionTimestamp"):
+            self._ready_since.pop(run, None)
+            return -1
+        now = time.monotonic()
+        return now - self._ready_since.setdefault(run, now)
+
+
+def _holders_by_address(listed: Sequence[Pod]) -> dict[str, list[Pod]]:
+    holders: dict[str, list[Pod]] = {}
+    for pod in listed:
+        if not any(owner["kind"] == "DaemonSet" for owner in pod["metadata"].get("ownerReferences") or ()):
+            continue
+        for settings in read_kube_vip(pod["spec"]):
+            if settings.api_address:
+                holders.setdefault(settings.api_address, []).append(pod)
+    return holders
+
 
 _QUORUM_HINT = "restore quorum first; see `etcdctl endpoint status --cluster` on each control plane"
 _UNIDENTIFIED_HINT = (

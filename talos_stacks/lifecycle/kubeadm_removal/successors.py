@@ -1,16 +1,133 @@
-"""Wait until the Talos nodes of a migration can take pods. A healthy kubelet does not prove that."""
+"""Make sure that the Talos nodes can take over a kubeadm machine's labels, pods and API server.
 
-from collections.abc import Sequence
+A kubelet may not give its own Node a label such as a role. At a reused address, the old Node is also gone before the
+new one exists, and the update may be interrupted in between. So a ConfigMap keeps the labels of each successor.
+"""
 
-from talos_stacks.clients.kubernetes import Client, Node, nodes
+import json
+from collections.abc import Collection, Sequence
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes, unless_not_found
+from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
+from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
+from talos_stacks.clients.kubernetes.nodes import REGION_LABEL, ZONE_LABEL
+from talos_stacks.clients.talos import CredentialsError, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.lifecycle.health.polling import WaitOptions, warn
-from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.health.workload.spec import SKIP, is_skipped
-from talos_stacks.lifecycle.kubeadm_removal.labels import copy_labels
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, warn
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.pod_network import wait_for_pod_network
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.spec import SKIP, is_skipped
+
+COPIED = "talos-stacks.dev/labels-copied"
+"""Marks a Node that has got its labels, so that a label which the user removes later stays removed."""
+_CSI_NODES = "/apis/storage.k8s.io/v1/csinodes"
+_MACHINE_PREFIXES = (
+    "kubernetes.io/hostname",
+    "kubernetes.io/arch",
+    "kubernetes.io/os",
+    "beta.kubernetes.io/",
+    "feature.node.kubernetes.io/",
+)
+_CLOUD_PREFIXES = ("topology.", "failure-domain.", "node.kubernetes.io/instance-type")
+_PLACEMENT = (REGION_LABEL, ZONE_LABEL)
+"""A cloud controller or the user sets these. Proxmox VE's CSI driver lists them as its own, but only reads them."""
+_DISCOVERED = "nfd.node.kubernetes.io/feature-labels"
+"""The annotation in which Node Feature Discovery lists its labels, including those that describe a GPU."""
+
+
+async def save_labels(api: Client, old: Node, successor: str, configured: Collection[str]) -> None:
+    """Store the labels that the successor inherits. Raises KubernetesError.
+
+    ``configured`` are the labels in its machine config. Talos would not overwrite a value that is there first.
+    """
+    excluded = {*configured, *old.annotations.get(_DISCOVERED, "").split(","), *await _csi_labels(api, old)}
+    prefixes = (*_MACHINE_PREFIXES, *_CLOUD_PREFIXES) if old.provider_id else _MACHINE_PREFIXES
+    labels = {key: value for key, value in old.labels.items() if key not in excluded and not key.startswith(prefixes)}
+    await merge_data(api, SAVED_LABELS, {successor: json.dumps(labels, sort_keys=True)})
+
+
+async def copy_labels(api: Client, node: Node, successor: str) -> None:
+    """Give a successor's Node the saved labels that it lacks, once. Raises KubernetesError."""
+    if COPIED in node.annotations:
+        return
+    if saved := (await read_data(api, SAVED_LABELS)).get(successor):
+        missing = {key: value for key, value in json.loads(saved).items() if key not in node.labels}
+        await nodes.label(api, node.name, missing, COPIED)
+
+
+async def _csi_labels(api: Client, old: Node) -> list[str]:
+    """Return the labels that CSI drivers have set. A driver cannot register on a Node that has another value."""
+    with unless_not_found():
+        drivers = (await api.get(f"{_CSI_NODES}/{old.name}"))["spec"].get("drivers") or ()
+        return [key for driver in drivers for key in driver.get("topologyKeys") or () if key not in _PLACEMENT]
+    return []
+
+
+_SECRETS = "/api/v1/namespaces/kube-system/secrets"
+_TOKEN = "/api/v1/namespaces/kube-system/serviceaccounts/default/token"  # noqa: S105 - a path
+_REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
+_PROBE_NAME = "talos-stacks-trial"
+_ISSUER_HINT = "both need kubeadm's sa.key, issuer and audiences; `talos-stacks kubeadm transcribe` writes the patch"
+_ENCRYPTION_HINT = (
+    "each must be able to read what the other writes: set `apiServer: { encryption: none }` until the last kubeadm"
+    " control plane is gone, or use kubeadm's key (docs/how-to/migrate-from-kubeadm.md#what-talos-does-differently)"
+)
+
+
+async def wait_until_interoperable(
+    old: NodeRef, new: NodeRef, client_pool: ClientPool, wait_options: WaitOptions
+) -> None:
+    """Wait until each API server accepts the other's tokens and reads the other's Secrets. Raises NotReady."""
+    waiting_for = f"the API servers on {new.name} and {old.name} to interoperate"
+
+    async def probe() -> Unmet | None:
+        try:
+            async with await _client(client_pool, old) as kubeadm, await _client(client_pool, new) as talos:
+                unmet = await _check_tokens(kubeadm, talos, old.name, new.name) or await _check_secrets(
+                    kubeadm, talos, old, new
+                )
+        except (KubernetesError, TalosError, CredentialsError) as error:
+            return Unmet(str(error), "check both API servers", waiting_for)
+        return unmet and Unmet(*unmet, waiting_for)
+
+    await poll_until(new, probe, wait_options)
+
+
+async def _client(client_pool: ClientPool, machine: NodeRef) -> Client:
+    return Client(client_pool.kubernetes_url(machine), await client_pool.kubernetes_context(machine))
+
+
+async def _check_tokens(kubeadm: Client, talos: Client, old: str, new: str) -> tuple[str, str] | None:
+    for issuer, reviewer, names in ((kubeadm, talos, (old, new)), (talos, kubeadm, (new, old))):
+        token = (await issuer.post(_TOKEN, {"spec": {"expirationSeconds": 600}}))["status"]["token"]
+        review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
+        if not (await reviewer.post(_REVIEWS, review))["status"].get("authenticated"):
+            return f"{names[1]} rejects a service account token from {names[0]}", _ISSUER_HINT
+    return None
+
+
+async def _check_secrets(kubeadm: Client, talos: Client, old: NodeRef, new: NodeRef) -> tuple[str, str] | None:
+    """Write a Secret through each server and read it through the other. Replaces one left by an interrupted check."""
+    for writer, reader, names in ((kubeadm, talos, (old, new)), (talos, kubeadm, (new, old))):
+        await _delete(writer)
+        await writer.post(_SECRETS, {"metadata": {"name": _PROBE_NAME}, "stringData": {"written": "by one of two"}})
+        try:
+            await reader.get(f"{_SECRETS}/{_PROBE_NAME}")
+        except KubernetesError as error:
+            if error.status is None:
+                raise
+            return f"{names[1].name} cannot read a Secret written by {names[0].name}: {error.message}", _ENCRYPTION_HINT
+        finally:
+            await _delete(writer)
+    return None
+
+
+async def _delete(client: Client) -> None:
+    with unless_not_found():
+        await client.delete(f"{_SECRETS}/{_PROBE_NAME}")
+
 
 _WAITING_FOR = "the successor to accept pods"
 _JOIN_HINT = (

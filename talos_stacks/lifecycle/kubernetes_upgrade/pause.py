@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from filelock import Timeout
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.node.quorum_lock import cluster_lock, release_and_remove
+from talos_stacks.lifecycle.node.etcd_member import cluster_lock, release_and_remove
 
 _SUFFIX = "-pause"
 

@@ -1,6 +1,8 @@
-"""Apply the objects of the manifests with server-side apply, except those that another tool has taken over."""
+"""Apply the objects of the manifests with server-side apply, and say how to go on when Kubernetes rejects one."""
 
 import base64
+import re
+import shlex
 from collections import defaultdict
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -10,10 +12,131 @@ from typing import Any
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, managers
 from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
-from talos_stacks.lifecycle.manifests.errors import describe_rejection
-from talos_stacks.lifecycle.manifests.fixes import CORRECT, describe_fix
+from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.manifests.takeover import DesiredObject as DesiredObject
 from talos_stacks.lifecycle.manifests.takeover import Takeover, find_takeovers
+
+_WEBHOOK = re.compile(r'webhook "([^"]+)"')
+_IMMUTABLE = ("immutable", "cannot change", "may not change", "updates to")
+
+
+def is_immutable_error(error: KubernetesError) -> bool:
+    """Return whether the error is about changing an immutable field."""
+    return any(phrase in cause.message for cause in error.causes for phrase in _IMMUTABLE)
+
+
+def describe_rejection(error: KubernetesError) -> str:
+    """Describe what was rejected, and by whom."""
+    if error.status is None:
+        return str(error)
+    if webhook := _WEBHOOK.search(error.message):
+        return f"the webhook {webhook[1]} {'does not respond' if error.is_transient else 'rejects the object'}"
+    if error.schema_errors:
+        return "; ".join(error.schema_errors)
+    fields = ", ".join(dict.fromkeys(cause.field for cause in error.causes if cause.field))
+    if fields and is_immutable_error(error):
+        return f"{fields} is immutable"
+    if error.status == HTTPStatus.NOT_FOUND:
+        return "its namespace does not exist"
+    return f"Kubernetes rejects {fields or 'the object'} ({error.reason or error.status})"
+
+
+CORRECT = "correct the manifest or revert the change"
+_MANUAL = "docs/how-to/manifests.md#if-kubernetes-rejects-an-object"
+_STORED_AS = "talos-stacks.dev/stored-as"
+_DEFINITION = ("apiextensions.k8s.io", "CustomResourceDefinition")
+
+_PODS = "its pods stop until then, and lose their emptyDir volumes"
+_KEYS = "keys that the stack does not set are lost"
+_PERMISSIONS = "its subjects lack these permissions until then"
+_COST_OF_RECREATING = {
+    ("", "ConfigMap"): _KEYS,
+    ("", "Secret"): _KEYS,
+    ("", "Service"): "it can get new addresses, and a cloud deletes its load balancer",
+    ("apps", "DaemonSet"): _PODS,
+    ("apps", "Deployment"): _PODS,
+    ("batch", "Job"): "it runs again, and its old pods and their logs are lost",
+    ("networking.k8s.io", "IngressClass"): "its Ingresses are not served until then",
+    ("node.k8s.io", "RuntimeClass"): "running pods stay",
+    ("rbac.authorization.k8s.io", "ClusterRoleBinding"): _PERMISSIONS,
+    ("rbac.authorization.k8s.io", "RoleBinding"): _PERMISSIONS,
+    ("scheduling.k8s.io", "PriorityClass"): "running pods stay",
+    ("storage.k8s.io", "CSIDriver"): "existing volumes stay",
+    ("storage.k8s.io", "StorageClass"): "existing volumes stay",
+}
+_COPY = "or add one with another name, and copy the data before you remove this one from the manifest"
+_DELETED_WITH = {
+    _DEFINITION: "every object of its kind",
+    ("", "Namespace"): "everything in it",
+    ("", "PersistentVolume"): "the volume's data",
+    ("", "PersistentVolumeClaim"): "the volume's data",
+}
+
+
+def describe_fix(reference: Reference, error: KubernetesError, desired: Object, live: Object | None) -> str:
+    """Return the fix for a rejected object. ``live`` is None if it does not exist, or if no field was rejected."""
+    kind = (reference.group, reference.kind)
+    if live is None:
+        return CORRECT
+    if kind == _DEFINITION and all(cause.field.startswith("status.storedVersions") for cause in error.causes):
+        return _describe_migration(reference.name, desired, live)
+    if not is_immutable_error(error):
+        return CORRECT
+    if kind in _COST_OF_RECREATING and not _has_ephemeral_claims(live):
+        return (
+            f"revert the change, or recreate the object: run `{_delete_command(reference)}`, then `up` again;"
+            f" {_COST_OF_RECREATING[kind]}"
+        )
+    if kind == ("apps", "StatefulSet"):
+        return (
+            f"revert the change, or recreate the object: run `{_delete_command(reference)} --cascade=orphan`, which"
+            f" keeps its pods and their claims, then `up` again ({_MANUAL})"
+        )
+    data = _DELETED_WITH.get(kind, "the data that it manages")
+    alternative = "" if kind == _DEFINITION else f", {_COPY}"
+    return f"revert the change{alternative}; do not delete the object, as that can delete {data} ({_MANUAL})"
+
+
+def _has_ephemeral_claims(workload: Object) -> bool:
+    """Return whether the pods of a workload own claims, which are deleted with them."""
+    pod = workload.get("spec", {}).get("template", {}).get("spec", {})
+    return any("ephemeral" in volume for volume in pod.get("volumes") or ())
+
+
+def _delete_command(reference: Reference) -> str:
+    resource = f"{reference.kind.lower()}.{reference.group}".removesuffix(".")
+    namespace = ["-n", reference.namespace] if reference.namespace else []
+    return shlex.join(["kubectl", *namespace, "delete", resource, reference.name])
+
+
+def _storage_version(definition: Object) -> str:
+    versions = definition["spec"]["versions"]
+    return str(next((version for version in versions if version.get("storage")), versions[0])["name"])
+
+
+def _describe_migration(name: str, desired: Object, live: Object) -> str:
+    """Describe the storage migration for a CRD that drops a version in which objects may still be stored."""
+    kept = [version["name"] for version in desired["spec"]["versions"]]
+    dropped = [version for version in live["status"]["storedVersions"] if version not in kept]
+    problem = (
+        f"its objects may still be stored as {join_names(dropped)}, which the manifest drops, so they need a storage"
+        " migration; do not delete the CRD, as that deletes every object of its kind"
+    )
+    storage = _storage_version(live)
+    if storage not in kept:
+        return (
+            f"{problem}. First run `up` with a CRD that still has {storage} but stores {_storage_version(desired)},"
+            f" such as that of a release in between. Then run `up` with this manifest, which prints the commands"
+            f" ({_MANUAL})"
+        )
+    rewrite = f"kubectl annotate {name} --all --all-namespaces --overwrite {_STORED_AS}={storage}"
+    status = shlex.quote(f'{{"status":{{"storedVersions":["{storage}"]}}}}')
+    record = f"kubectl patch crd {name} --subresource status --type merge -p {status}"
+    return (
+        f"{problem}. Store each as {storage} with `{rewrite}`. Only if that reports no error, run `{record}`,"
+        f" then `up` again ({_MANUAL})"
+    )
+
 
 _STAGES = {"Namespace": 0, "CustomResourceDefinition": 1, "ConfigMap": 2, "Secret": 2, "ServiceAccount": 2}
 """The apply order: kinds that other objects depend on come first."""

@@ -8,7 +8,7 @@ from talos_stacks.clients.kubernetes.claims import find_claim_owners
 from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
-from talos_stacks.lifecycle.manifests.errors import describe_rejection
+from talos_stacks.lifecycle.manifests.apply import describe_rejection
 from talos_stacks.lifecycle.manifests.spec import DATA_KINDS
 
 _LAST = {"CustomResourceDefinition": 1, "Namespace": 2}

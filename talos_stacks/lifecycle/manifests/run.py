@@ -1,4 +1,4 @@
-"""Sync the manifests that the control planes list to Kubernetes. Every retry starts from the live state."""
+"""Sync the manifests to Kubernetes, and wait for their workloads. Every retry starts from the live state."""
 
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Container, Mapping, Sequence, Set
@@ -6,23 +6,29 @@ from contextlib import suppress
 from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
-from talos_stacks.clients.kubernetes.objects import Objects, Reference
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.manifests import name_of
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
+from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.manifests import unverified
-from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
-from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references
-from talos_stacks.lifecycle.manifests.errors import describe_rejection
+from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome, describe_rejection
+from talos_stacks.lifecycle.manifests.desired import (
+    DesiredManifests,
+    Released,
+    read_desired_manifests,
+    secret_references,
+)
 from talos_stacks.lifecycle.manifests.prune import Pruner
-from talos_stacks.lifecycle.manifests.released import Released
-from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests, is_synced
+from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, BootstrapManifests, Manifests, is_synced
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.spec import is_skipped
+from talos_stacks.topology import Topology
 
 MANUAL = "docs/how-to/manifests.md#object-ownership"
 ROLLOUTS = "the manifests' workloads to roll out"
@@ -194,3 +200,86 @@ async def retry_with_api(
 def format_reasons(reasons: Mapping[Reference, str]) -> str:
     """Join each object and its reason into one line."""
     return "; ".join(f"{reference}: {reason}" for reference, reason in reasons.items())
+
+
+async def create_bootstrap_objects(spec: BootstrapManifests, credentials: Credentials, report: Report) -> None:
+    """Apply the objects, except what another tool has taken over meanwhile. Raises OperationError."""
+    desired: Mapping[Reference, DesiredObject] = {}
+    outcome = Outcome()
+
+    def name(reference: Reference) -> str:
+        return f"{reference} of manifest {desired[reference].manifest}"
+
+    async def attempt(api: Client) -> str:
+        nonlocal desired, outcome
+        try:
+            listed = await (await client_pool.client(spec.control_planes[0])).manifests()
+        except TalosError as error:
+            return error.message
+        if not listed:
+            # Talos lists its own manifests before its API server starts. Without them, no real Kubernetes runs here.
+            report(progress.notice("", "the control plane lists no manifests, so no object was created"))
+            return ""
+        applier = Applier(api)
+        desired = await applier.resolve(spec.objects)
+        outcome = await applier.run(desired)
+        for reference, verb in outcome.actions.items():
+            report(f"{name(reference)} was {verb}")
+        # Talos creates the other manifests at the same time, and those may have the CRD or the Namespace.
+        for reference in outcome.not_found:
+            outcome.waiting[reference] = outcome.rejected.pop(reference)
+        return "" if outcome.rejected else format_reasons(outcome.waiting)
+
+    async with operation_context(spec.timeout, credentials, report) as (client_pool, wait_options):
+        waiting_for, hint = "the objects of manifests.bootstrapOnly to be created", "correct them and run `up` again"
+        await retry_with_api(spec.control_planes, client_pool, wait_options, waiting_for, attempt, hint)
+    for takeover in outcome.takeovers:
+        tools = join_names(takeover.tools)
+        report(progress.notice("", f"manifest {takeover.manifest} is left to {tools}, which took it over"))
+    for reference, by in outcome.taken_over.items():
+        report(f"{name(reference)}: skipped, because {by} took it over")
+    if outcome.rejected:
+        raise OperationError(outcome.describe_rejections(name))
+
+
+async def record_new_cluster(
+    topology: Topology, credentials: Credentials, wait_options: WaitOptions, unlisted: Sequence[Object]
+) -> bool:
+    """Open an entry for each workload of a new cluster, and return whether it has any. Raises NotReady, OperationError.
+
+    ``unlisted`` has the stack's objects that are in none of Talos's manifests.
+    """
+    workloads: list[Reference] = []
+
+    async def record(api: Client) -> str:
+        try:
+            listed = await (await client_pool.client(topology.bootstrap)).manifests()
+        except TalosError as error:
+            return error.message
+        # The unlisted objects are not created either if the node lists no manifests, as in the default lab.
+        if listed:
+            workloads[:] = filter(rollouts.is_workload, await Applier(api).resolve({**listed, "": unlisted}))
+            await unverified.record(api, workloads, workloads)
+        return ""
+
+    async with wait_options.client_pool(credentials) as client_pool:
+        await retry_with_api(_control_planes(topology), client_pool, wait_options, "the list of workloads", record)
+    return bool(workloads)
+
+
+async def wait_for_entries(topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
+    """Close the entries of the workloads that become healthy in time. The list of open records reports the others."""
+    if is_skipped():
+        return
+    held = [node.name for node in topology.held]
+
+    async def verify(api: Client) -> str:
+        return format_reasons(unverified.find_due(await unverified.verify(api), held))
+
+    with suppress(NotReady, OperationError):
+        async with wait_options.client_pool(credentials) as client_pool:
+            await retry_with_api(_control_planes(topology), client_pool, wait_options, ROLLOUTS, verify)
+
+
+def _control_planes(topology: Topology) -> list[NodeRef]:
+    return [NodeRef.of(node) for node in topology.members]

@@ -7,8 +7,7 @@ from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, 
 from talos_stacks.clients.talos.manifests import describe_manifest, name_of
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.health.manifest_status import is_built_in
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.probes import NO_RETRY
+from talos_stacks.lifecycle.health.polling import NO_RETRY, WaitOptions
 from talos_stacks.lifecycle.manifests.apply import Applier
 from talos_stacks.lifecycle.manifests.takeover import find_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api

@@ -1,21 +1,51 @@
-"""Prepare a running node for a new machine config: drain and reboot it if the config needs that.
+"""Prepare a running node for a new machine config. If the config needs a reboot, stage it, drain and reboot.
 
 Left to the apply, Talos would reboot at once with all pods on the node, or from 1.14 on not reboot at all.
 """
 
-from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import ApplyMode, Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.installation import unattended_installation
-from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import FAST_BACKOFF, NODE_PROBE, Report, WaitOptions, poll_until
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
-from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
-from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
 from talos_stacks.machinery.releases.versions import Version, parse_tag
+
+
+async def stage_and_reboot(
+    task: Outage, configuration: str, credentials: Credentials, report: Report, *, has_cluster: bool = True
+) -> PriorState:
+    """Drain the node, stage the config and reboot. Return the node's state before.
+
+    This succeeds once the node has rebooted, healthy or not: a bad config must reach the Pulumi state, or reverting it
+    would be no change.
+    Raises NotReady, TalosError, KubernetesError, DrainError and OperationError.
+    """
+    wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
+    async with wait_options.client_pool(credentials) as client_pool:
+        outage = NodeOutage(task, client_pool, wait_options, has_cluster=has_cluster)
+        return await outage.reboot(await outage.calls.current_boot(), configuration)
+
+
+async def uncordon_node(
+    task: NodeTask, credentials: Credentials, wait_options: WaitOptions, *, is_starting: bool = False
+) -> bool:
+    """Remove the cordon of this or an earlier update. Return False if it may still be there.
+
+    That is so if Kubernetes is unreachable, or if the node ``is_starting`` and has to stay out of the load balancers.
+    """
+    async with wait_options.client_pool(credentials) as client_pool:
+        try:
+            return await MachineNode(task, client_pool, wait_options).release_cordon(is_starting=is_starting)
+        except (NotReady, KubernetesError):
+            return False
 
 
 class ConfigChange:

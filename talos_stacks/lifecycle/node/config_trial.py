@@ -14,7 +14,7 @@ from talos_stacks.core import progress
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, wait_for_api
-from talos_stacks.lifecycle.health.try_mode import GRACE, mark_as_tried
+from talos_stacks.lifecycle.node.config_markers import GRACE, mark_as_tried
 
 Gate = Callable[[float], Awaitable[None]]
 """Waits for the node's health for at most so many seconds. Raises NotReady."""

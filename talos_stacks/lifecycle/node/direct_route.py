@@ -1,8 +1,10 @@
-"""Find the nodes to which this host has no direct route. No endpoint proxies to a machine in maintenance mode."""
+"""Find the machines to which this host has no direct route. No endpoint proxies to one in maintenance mode."""
 
 import asyncio
+import socket
 from collections.abc import Callable, Iterable, Sequence
 from enum import Enum, auto
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from itertools import compress
 
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, address_map
@@ -10,7 +12,7 @@ from talos_stacks.clients.talos.errors import ProxiedError
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.clients.talos.route_search import is_unroutable
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.findings import join_names
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.topology import Node, Topology
 
@@ -121,3 +123,49 @@ async def _is_seen_by_endpoint(node: Addressable, credentials: Credentials) -> b
     except TalosError as error:
         return isinstance(error, ProxiedError) and error.code is Code.UNAUTHENTICATED
     return address_map.is_proxied(str(node.address))
+
+
+_ELSEWHERE = {4: ip_address("198.51.100.1"), 6: ip_address("2001:db8::1")}
+"""Addresses that are reserved for documentation, so that only a default route leads to them."""
+
+
+def source_address(destination: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address | None:
+    """Return this host's source address for a destination, or None if there is no route. No packet is sent."""
+    try:
+        with socket.socket(socket.AF_INET if destination.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM) as probe:
+            probe.connect((str(destination), TALOS_API_PORT))
+            return ip_address(probe.getsockname()[0])
+    except OSError:
+        return None
+
+
+def check_route_to_new_machines(topology: Topology) -> Finding | None:
+    """Return a warning if nothing shows that this host reaches the nodes.
+
+    It is no error, because a router or a VPN that starts later may have a route.
+    """
+    if topology.platform.port_forward_mode:
+        return None
+    for node in topology.nodes:
+        if not topology.unknown.is_in(node.address) and (problem := _describe_route(topology, node)):
+            message = (
+                f"{problem}; unless a router or VPN leads there, the update cannot configure {node.name}, and fails"
+                " after its machines have started"
+            )
+            network = topology.network.network_of(node.address) or node.address
+            return Finding.at(("network", "nodes"), network, message, topology.platform.route_hint)
+    return None
+
+
+def _describe_route(topology: Topology, node: Node) -> str:
+    source = source_address(node.address)
+    if source is None:
+        return "has no route from this computer"
+    network = topology.network.network_of(node.address)
+    if node.address.is_global or (network and source in network):
+        return ""
+    if topology.platform.kind == "bare-metal":  # The machines exist, so `doctor` can ask them.
+        return ""
+    if source == source_address(_ELSEWHERE[node.address.version]):
+        return "is a private network that this computer is not in, and has no interface for"
+    return ""

@@ -19,10 +19,12 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.missing_api import explain_missing_api
+from talos_stacks.lifecycle.health.cluster import explain_missing_api
 from talos_stacks.lifecycle.health.polling import (
     BRIEF_OUTAGE,
     FAST_BACKOFF,
+    NO_RETRY,
+    QUICK_PROBE,
     Backoff,
     Report,
     WaitOptions,
@@ -30,17 +32,15 @@ from talos_stacks.lifecycle.health.polling import (
     poll_until,
     warn,
 )
-from talos_stacks.lifecycle.health.probes import NO_RETRY, QUICK_PROBE
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
-from talos_stacks.lifecycle.health.workload.erased_disk_watch import ErasedDiskWatch
-from talos_stacks.lifecycle.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
-from talos_stacks.lifecycle.health.workload.presets import find_checks
-from talos_stacks.lifecycle.health.workload.probe import WorkloadProbe
-from talos_stacks.lifecycle.health.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.lifecycle.node import load_balancers
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, FOREIGN_CORDON, TALOSCTL_CORDON, Marker
-from talos_stacks.lifecycle.node.recovery_record import find_listed_workloads, records_on
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
+from talos_stacks.lifecycle.workload.longhorn import ErasedDiskWatch, find_last_replicas, moves_replicas_on_cordon
+from talos_stacks.lifecycle.workload.presets import find_checks
+from talos_stacks.lifecycle.workload.probe import WorkloadProbe
+from talos_stacks.lifecycle.workload.record import find_listed_workloads, records_on
+from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.state.report import ProgramReport, send
 
 T = TypeVar("T")

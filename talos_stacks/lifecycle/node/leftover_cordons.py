@@ -8,8 +8,7 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.conditions import BOOTED
-from talos_stacks.lifecycle.health.polling import Report, warn
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, warn
 from talos_stacks.lifecycle.node.annotations import (
     COMMAND,
     CORDON,

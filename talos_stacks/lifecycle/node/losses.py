@@ -1,6 +1,6 @@
-"""List what draining and erasing nodes will destroy, so that a command can show it before it asks."""
+"""List what draining and erasing nodes will destroy, and report the disks that Longhorn has lost by it."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.kubernetes.drain import is_unmanaged, pods_to_evict
@@ -10,12 +10,11 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.volumes import mounts_outside_ephemeral
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.probes import ONE_TRY
-from talos_stacks.lifecycle.health.workload.baseline import gather_few
-from talos_stacks.lifecycle.health.workload.last_replicas import find_last_replicas
+from talos_stacks.lifecycle.health.polling import ONE_TRY, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.baseline import gather_few
+from talos_stacks.lifecycle.workload.longhorn import LonghornDisks, find_last_replicas
 
 
 async def describe_losses(
@@ -84,3 +83,18 @@ def _name(pod: Object) -> str:
 
 def _has_scratch_data(pod: Object) -> bool:
     return any("emptyDir" in volume for volume in pod["spec"].get("volumes") or ())
+
+
+async def describe_erased_disks(
+    control_planes: Sequence[NodeRef],
+    credentials: Credentials,
+    just_erased: Collection[str] = (),
+    kept: Mapping[str, Collection[str]] | None = None,
+) -> list[tuple[str, str]]:
+    """Return a message and a hint for each such disk. There are none if Kubernetes is unreachable."""
+    try:
+        async with any_api(control_planes, credentials, ONE_TRY) as client:
+            disks = await LonghornDisks.read(client)
+    except (NotReady, KubernetesError):
+        return []
+    return disks.describe(just_erased, kept)

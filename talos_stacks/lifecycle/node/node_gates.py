@@ -6,10 +6,10 @@ from dataclasses import replace
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.workload.spec import WorkloadCheck
-from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
-from talos_stacks.lifecycle.node.recovery_gate import RecoveryGate
+from talos_stacks.lifecycle.workload.decision import Change
+from talos_stacks.lifecycle.workload.recovery_gate import RecoveryGate
+from talos_stacks.lifecycle.workload.spec import WorkloadCheck
 
 
 class NodeGates:

@@ -12,10 +12,8 @@ from talos_stacks.clients.kubernetes import Client, Node, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, WaitOptions
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import (
     CORDON,
@@ -26,8 +24,9 @@ from talos_stacks.lifecycle.node.annotations import (
     recorded_disks_in,
 )
 from talos_stacks.lifecycle.node.kubernetes_node import query_api
-from talos_stacks.lifecycle.node.recovery_record import records_on
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.record import records_on
+from talos_stacks.lifecycle.workload.spec import is_skipped
 from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.state.report.model import OpenRecord
 from talos_stacks.topology import Topology

@@ -26,12 +26,9 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import is_api_server_failing
 from talos_stacks.lifecycle.health.identity import require_identity
-from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, retry_unknown, warn
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, WaitOptions, assume, label, retry_unknown, warn
 from talos_stacks.lifecycle.health.quorum import MemberOperation
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.health.workload.baseline import Loss
-from talos_stacks.lifecycle.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.node.annotations import (
     CommandMarker,
     command_annotation,
@@ -39,14 +36,15 @@ from talos_stacks.lifecycle.node.annotations import (
     marker_in,
     recorded_disks_in,
 )
-from talos_stacks.lifecycle.node.decision import Change
-from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership, quorum_lock
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.losses import find_kept_mounts
 from talos_stacks.lifecycle.node.node_gates import NodeGates
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
+from talos_stacks.lifecycle.workload.baseline import Loss
+from talos_stacks.lifecycle.workload.decision import Change
+from talos_stacks.lifecycle.workload.spec import SKIP, is_skipped
 from talos_stacks.state.report import ProgramReport, send
 
 Action = Callable[[], Awaitable[None]]

@@ -7,10 +7,10 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, ETCD, etcd_voter
 from talos_stacks.lifecycle.health.polling import Report, wait
+from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.snapshots.restore import erase_etcd_data
 

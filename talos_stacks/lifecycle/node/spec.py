@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from types import NoneType
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
-from talos_stacks.lifecycle.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
+from talos_stacks.lifecycle.workload.spec import HealthChecks
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it

@@ -3,14 +3,8 @@
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from talos_stacks.lifecycle.health.workload.spec import (
-    DEFAULT_TIMEOUT,
-    PRESET_NAMES,
-    Check,
-    HealthChecks,
-    WorkloadCheck,
-)
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, PRESET_NAMES, Check, HealthChecks, WorkloadCheck
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 ControlPlanes = Iterable[Node | KubeadmNode | NodeRef]

@@ -20,8 +20,7 @@ from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
 from talos_stacks.lifecycle.health.identity import require_identity
-from talos_stacks.lifecycle.health.polling import Report, WaitOptions, label, poll_until, warn
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import NODE_PROBE, Report, WaitOptions, label, poll_until, warn
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, has_ready_node, operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine

@@ -13,15 +13,14 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.polling import WaitOptions, warn
-from talos_stacks.lifecycle.health.probes import NODE_PROBE, QUICK_PROBE
-from talos_stacks.lifecycle.health.workload.baseline import Loss, read_baselines
+from talos_stacks.lifecycle.health.polling import NODE_PROBE, QUICK_PROBE, WaitOptions, warn
 from talos_stacks.lifecycle.node.annotations import CNI_BOOT, CNI_SWITCH, WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.node_gates import NodeGates
-from talos_stacks.lifecycle.node.recovery_record import RecoveryRecord, parse_record
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
+from talos_stacks.lifecycle.workload.baseline import Loss, read_baselines
+from talos_stacks.lifecycle.workload.record import RecoveryRecord, parse_record
 from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
 from talos_stacks.topology import Topology
 from talos_stacks.topology.rollout import HealthCheck, Preset

@@ -1,4 +1,8 @@
-"""The health queries behind the rollout's gates."""
+"""The health queries behind the rollout's gates, and the rule that unhealthy nodes change first.
+
+The change may be what repairs the node, and a healthy node would wait for it in vain. A control plane that has not
+joined counts as unhealthy, because each additional vote makes the next step safer.
+"""
 
 import asyncio
 import contextlib
@@ -10,6 +14,7 @@ from typing import TYPE_CHECKING
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
+from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.health import etcd, vip
 from talos_stacks.lifecycle.health.cluster import (
     wait_for_healthy_cluster,
@@ -27,6 +32,8 @@ from talos_stacks.lifecycle.health.conditions import (
     unless_in_maintenance,
 )
 from talos_stacks.lifecycle.health.polling import (
+    NO_RETRY,
+    NODE_PROBE,
     WaitOptions,
     assume,
     find_failing,
@@ -36,15 +43,14 @@ from talos_stacks.lifecycle.health.polling import (
     wait,
     wait_for_api,
 )
-from talos_stacks.lifecycle.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.lifecycle.health.pull_retry import retrying_pulls
 from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
-from talos_stacks.lifecycle.health.try_mode import wait_for_configs
 from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.node.config_markers import wait_for_configs
 from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
-from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
-from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.lifecycle.rollout.plan import describe_choices
+from talos_stacks.topology import KubeadmNode, MachineType, Node, Topology
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.node.node_gates import NodeGates
@@ -282,3 +288,45 @@ class HealthProbe:
             await wait_for_healthy_cluster(
                 topology.controlplanes, topology.workers, credentials, wait_options=self._wait_options, leaving=others
             )
+
+
+HEAD_START = 15
+"""Seconds that a node waits for its predecessors. They may need the Pulumi step that it occupies."""
+
+
+class HealthSurvey:
+    """Caches which nodes are unhealthy. It probes the nodes of a role when that role is first needed."""
+
+    def __init__(self, probe: HealthProbe, nodes: Iterable[Node]) -> None:
+        self._probe = probe
+        self._nodes = tuple(nodes)
+        self._results: dict[MachineType, Once[frozenset[str]]] = {}
+
+    async def unhealthy(self, role: MachineType) -> frozenset[str]:
+        """Return the names of the unhealthy nodes of a role."""
+        if role not in self._results:
+            self._results[role] = Once(lambda: self._probe.find_unhealthy(self._nodes_of(role)))
+        return await self._results[role]()
+
+    async def is_unhealthy(self, node: Node) -> bool:
+        """Return whether the node was unhealthy when its role was probed."""
+        return node.name in await self.unhealthy(node.machine_type)
+
+    async def predecessors_of(self, node: Node, interrupted: Collection[str] = ()) -> list[frozenset[str]]:
+        """Return the groups of nodes that go before this one, in order. ``interrupted`` may name nodes of any role.
+
+        Nodes with an interrupted upgrade follow the unhealthy ones. They are already drained, so their pods may be the
+        ones that a disruption budget is missing.
+        """
+        unhealthy = await self.unhealthy(node.machine_type)
+        if node.name in unhealthy:
+            return []
+        peers = frozenset(peer.name for peer in self._nodes_of(node.machine_type))
+        return [unhealthy] if node.name in interrupted else [unhealthy, peers.intersection(interrupted)]
+
+    def refresh(self, role: MachineType) -> None:
+        """Discard the result for a role, so that the next query probes its nodes again."""
+        self._results.pop(role, None)
+
+    def _nodes_of(self, role: MachineType) -> Sequence[Node]:
+        return [node for node in self._nodes if node.machine_type == role]

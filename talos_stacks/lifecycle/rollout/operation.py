@@ -5,8 +5,8 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 
 from talos_stacks.lifecycle.node.spec import PriorState
+from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
-from talos_stacks.lifecycle.rollout.steps import RolloutStep, StepKind
 from talos_stacks.topology import Node
 
 Action = Callable[["NodeOperation"], Awaitable[None]]

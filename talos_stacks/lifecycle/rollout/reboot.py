@@ -16,13 +16,12 @@ from talos_stacks.lifecycle.node.outage import UNFINISHED_UPGRADE, Disruption, N
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields, possible_members
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
-from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.runner import NodeRunner
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler, RolloutStopped
 from talos_stacks.lifecycle.rollout.soak import Soak
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.topology import Node, Topology
 
 Check = Callable[[], Awaitable[None]]

@@ -11,22 +11,20 @@ from functools import partial
 from typing import Protocol
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.health.polling import WaitOptions, warn
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import NODE_PROBE, WaitOptions, shared_connections, warn
 from talos_stacks.lifecycle.health.propagation import SETTLE
-from talos_stacks.lifecycle.health.shared_connections import shared_connections
-from talos_stacks.lifecycle.node.decision import Change
+from talos_stacks.lifecycle.node.config_change import uncordon_node
+from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.outage import NodeOutage
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.spec import NodeTask, with_moved
-from talos_stacks.lifecycle.node.staged_config import uncordon_node
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.health import GetCredentials, HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 

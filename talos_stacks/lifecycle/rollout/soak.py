@@ -16,6 +16,8 @@ from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.conditions import READY, Condition, Unmet, first_unmet, healthy_node
 from talos_stacks.lifecycle.health.polling import (
+    ONE_SLOW_TRY,
+    QUICK_PROBE,
     WaitOptions,
     assume,
     label,
@@ -23,14 +25,13 @@ from talos_stacks.lifecycle.health.polling import (
     report_heartbeats,
     retry_unknown,
 )
-from talos_stacks.lifecycle.health.probes import ONE_SLOW_TRY, QUICK_PROBE
-from talos_stacks.lifecycle.health.workload.spec import SKIP, Check, HealthChecks
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.health import GetCredentials
+from talos_stacks.lifecycle.workload.spec import SKIP, Check, HealthChecks
 from talos_stacks.topology import Topology
 
 POLL_SECONDS = 2.0

@@ -1,4 +1,4 @@
-"""Change machine configs during a rotation, when a node may trust any of the CAs that the cluster has had."""
+"""Change machine configs during a rotation, one machine at a time, when a node may trust any of the cluster's CAs."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -14,11 +14,15 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import Roster
-from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
-from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, poll_until
-from talos_stacks.lifecycle.health.try_mode import ON_TRIAL, is_on_trial
+from talos_stacks.lifecycle.health.conditions import WORKER, Unmet, control_plane_checks, in_maintenance
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, poll_until, wait
+from talos_stacks.lifecycle.health.propagation import SETTLE
+from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
+from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.generate import Pairs
+from talos_stacks.lifecycle.workload import decision
+from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.machinery.clients import issue_identity
 from talos_stacks.machinery.secrets import KeyPair
 
@@ -184,3 +188,76 @@ def credentials(authority: KeyPair, trusted: str) -> Credentials:
     """Issue short-lived os:admin credentials from a CA. ``trusted`` has the PEM CAs to verify nodes with."""
     client = issue_identity(authority, "os:admin", LIFETIME).pair
     return Credentials(trusted.encode(), client.crt.encode(), client.key.encode())
+
+
+_RESTART = decision.Change.live("the secrets")
+
+
+class RollingRestart:
+    """Changes machines behind health gates. Methods raise NotReady, TalosError and OperationError."""
+
+    def __init__(
+        self,
+        control_planes: Sequence[NodeRef],
+        workers: Sequence[NodeRef],
+        machines: ConfigUpdater,
+        wait_options: WaitOptions,
+        check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
+    ) -> None:
+        """All machines must accept clients of the newest Talos CA."""
+        self._control_planes = control_planes
+        self._workers = workers
+        self._machines = machines
+        self._wait_options = wait_options
+        self._gates = NodeGates(control_planes, machines.newest_credentials, wait_options, check)
+
+    async def wait_until_can_begin(self) -> None:
+        """Pass the gates of all machines once, without changing any."""
+        workers = [worker for worker in self._machines.running(self._workers) if not self._machines.is_leaving(worker)]
+        control_planes = self._machines.running(self._control_planes)
+        checks = [*control_plane_checks(control_planes), *((worker, WORKER) for worker in workers)]
+        await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
+        await self._gates.leases.wait_for_unverified([*control_planes, *workers])
+        for machine in (*control_planes, *workers):
+            await self._gates.wait_for_turn(machine, _RESTART)
+
+    async def change_control_planes(self, change: Change, message: str) -> None:
+        """Change each control plane while all are healthy, including one that an interrupted run has changed."""
+        await self._machines.detect_skipped(self._control_planes)
+        await self._wait_for_control_planes()
+        for machine in self._machines.running(self._control_planes):
+            if await self._apply(machine, change, message):
+                await self._wait_for_control_planes()
+            await self._wait_for_lease(machine)
+
+    async def change_worker(self, worker: NodeRef, change: Change, message: str) -> None:
+        """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
+        await self._apply(worker, change, message)
+        if not self._gates.leases.is_required(worker) and self._machines.is_leaving(worker):
+            return  # It did not work before, and its removal follows the rotation.
+        checks = [(machine, WORKER) for machine in self._machines.running([worker])]
+        await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
+        await self._wait_for_lease(worker)
+
+    async def change_all(self, change: Change, message: str) -> None:
+        """Change the control planes, then the workers."""
+        await self.change_control_planes(change, message)
+        for worker in self._machines.running(self._workers):
+            await self.change_worker(worker, change, message)
+        await self._gates.recovery.confirm()
+
+    async def _apply(self, machine: NodeRef, change: Change, message: str) -> bool:
+        await self._gates.before(machine, _RESTART)
+        changed = await self._machines.apply_change(machine, change, message)
+        if changed:
+            await asyncio.sleep(SETTLE)
+        return changed
+
+    async def _wait_for_lease(self, machine: NodeRef) -> None:
+        if self._machines.running([machine]):
+            await self._gates.after(machine)
+            await self._gates.leases.wait_for_unverified([machine])
+
+    async def _wait_for_control_planes(self) -> None:
+        checks = control_plane_checks(self._machines.running(self._control_planes))
+        await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)

@@ -1,25 +1,118 @@
 """Rotate the CAs and the bootstrap token of a running cluster, one step at a time and behind health gates."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import AsyncExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
-from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.kubernetes import Client, KubernetesError, managers, unless_not_found
 from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS
-from talos_stacks.lifecycle.health.polling import Report, WaitOptions, wait
-from talos_stacks.lifecycle.health.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
-from talos_stacks.lifecycle.node.restart_gate import RollingRestart
+from talos_stacks.lifecycle.health.identity import require_identity
+from talos_stacks.lifecycle.health.polling import Report, WaitOptions, all_of, wait
+from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater, credentials
-from talos_stacks.lifecycle.rotation.generate import CaHistory
+from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater, RollingRestart, credentials
+from talos_stacks.lifecycle.rotation.generate import CaHistory, Pairs
 from talos_stacks.lifecycle.rotation.pod_restart import PodRestart
-from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step
-from talos_stacks.lifecycle.rotation.token import rotate_token
-from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step, with_token
+from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
+from talos_stacks.machinery.secrets import KeyPair, encode_pem
+from talos_stacks.state.properties import TOKEN
+
+
+@dataclass(frozen=True, repr=False)
+class RotationPreflight:
+    """``talos_cas`` are those that a node may use now. ``leaving`` names the nodes that retire or are replaced."""
+
+    talos_cas: Pairs
+    control_planes: list[NodeRef]
+    workers: list[NodeRef]
+    leaving: Collection[str]
+    roster: Roster
+    check: WorkloadCheck
+
+    async def run(self, kinds: Collection[str], wait_options: WaitOptions) -> None:
+        """Raise OperationError if a node would stop the rotation of one of these secrets."""
+        try:
+            async with AsyncExitStack() as stack:
+                machines = ConfigUpdater(self.talos_cas, self.leaving, wait_options, self.roster)
+                await machines.connect(stack)
+                await machines.require_changeable([*self.control_planes, *self.workers])
+                if len(self.talos_cas) == 1:  # During an earlier rotation, the nodes may accept no common client.
+                    await self._pass_gates(kinds, machines, wait_options)
+        except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
+            raise OperationError(str(error)) from None
+
+    async def _pass_gates(self, kinds: Collection[str], machines: ConfigUpdater, wait_options: WaitOptions) -> None:
+        running = machines.running([*self.control_planes, *self.workers])
+        await all_of(require_identity(machines.newest, machine) for machine in running)
+        if set(kinds) == {"talos"}:  # A new Talos CA restarts nothing.
+            return
+        check = self.check if TOKEN in kinds else replace(self.check, is_enabled=False)
+        await RollingRestart(self.control_planes, self.workers, machines, wait_options, check).wait_until_can_begin()
+
+
+_SECRETS = "/api/v1/namespaces/kube-system/secrets"
+_TYPE = "bootstrap.kubernetes.io/token"
+_GROUP = "system:bootstrappers:nodes"
+"""The group that Talos's built-in manifests allow to join, and whose certificate requests they approve."""
+
+
+async def rotate_token(
+    tokens: Sequence[str],
+    control_planes: Sequence[NodeRef],
+    workers: Sequence[NodeRef],
+    machines: ConfigUpdater,
+    wait_options: WaitOptions,
+    check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
+) -> None:
+    """Switch the cluster to the last of ``tokens``, or resume doing so. Raises NotReady, TalosError and OperationError.
+
+    Kubelets only need the token to join, but Talos restarts the kubelet and all static pods when it changes.
+    """
+    *old, new = tokens
+
+    async def with_api(waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
+        if running := machines.running(control_planes):
+            hint = "see `talosctl health`, then run `up` again to resume"
+            await retry_with_api(running, machines.newest, wait_options, waiting_for, work, hint)
+
+    await with_api("a Secret with the new bootstrap token", partial(_create_secret, new))
+    restart = RollingRestart(control_planes, workers, machines, wait_options, check)
+    await restart.change_all(partial(with_token, new), "uses the new bootstrap token")
+    await with_api("the old bootstrap tokens to be deleted", partial(_delete_secrets, old))
+
+
+async def _create_secret(token: str, api: Client) -> None:
+    """Create the same Secret as Talos would, so that Talos leaves it unchanged."""
+    token_id, _, secret = token.partition(".")
+    data = {
+        "token-id": token_id,
+        "token-secret": secret,
+        "usage-bootstrap-authentication": "true",
+        "auth-extra-groups": _GROUP,
+    }
+    manifest = {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": _name(token), "namespace": "kube-system"},
+        "type": _TYPE,
+        "data": {key: encode_pem(value) for key, value in data.items()},
+    }
+    await api.apply(f"{_SECRETS}/{_name(token)}", manifest, managers.TALOS)
+
+
+async def _delete_secrets(tokens: Sequence[str], api: Client) -> None:
+    for token in tokens:
+        with unless_not_found():
+            await api.delete(f"{_SECRETS}/{_name(token)}")
+
+
+def _name(token: str) -> str:
+    return f"bootstrap-token-{token.partition('.')[0]}"
 
 
 async def rotate(

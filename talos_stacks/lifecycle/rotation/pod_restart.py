@@ -1,8 +1,13 @@
-"""Replace the pods that have read the old Kubernetes CA, one pod of each workload at a time."""
+"""Replace the pods that have read the old Kubernetes CA, one pod of each workload at a time.
+
+A pod gets the CA from the ConfigMap kube-root-ca.crt, and client-go before 1.36 reads it only once. Talos gives the
+controller manager only the issuing CA to publish there (render_secrets_static_pod.go in ad8823176). So no pod can
+trust both CAs, and a restart helps only once the control planes issue from the new one.
+"""
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum, auto
 from functools import partial
@@ -11,8 +16,17 @@ from typing import TypeVar
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.drain import request_eviction
-from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.pods import all_pods, describe, is_serving, name_of
+from talos_stacks.clients.kubernetes.objects import Object, Reference
+from talos_stacks.clients.kubernetes.pods import (
+    Pod,
+    all_pods,
+    describe,
+    is_active,
+    is_finished,
+    is_serving,
+    name_of,
+    ready_seconds,
+)
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
@@ -20,13 +34,93 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import WaitOptions, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.health.workload.baseline import gather_few
-from talos_stacks.lifecycle.health.workload.selection import field_of
-from talos_stacks.lifecycle.health.workload.spec import SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rotation import stale_pods
-from talos_stacks.lifecycle.rotation.stale_pods import RESTARTED_FOR, ROOT_CA, Publication
+from talos_stacks.lifecycle.workload.baseline import gather_few
+from talos_stacks.lifecycle.workload.presets import field_of
+from talos_stacks.lifecycle.workload.spec import SKIP, WorkloadCheck, is_skipped
+
+ROOT_CA = "kube-root-ca.crt"
+RESTARTED_FOR = "talos-stacks.dev/kubernetes-ca"
+"""The annotation of a pod template that was changed in order to restart its pod. It has a digest of the new CA."""
+
+
+@dataclass(frozen=True)
+class Publication:
+    """The new CA's digest, when each namespace got that CA, and the Nodes whose kubelets run."""
+
+    digest: str
+    times: Mapping[str, str]
+    running_nodes: Collection[str]
+
+    def predates(self, pod: Pod) -> bool:
+        """Return whether the new CA was published before the pod was created. The API server writes both times."""
+        metadata = pod["metadata"]
+        is_marked = (metadata.get("annotations") or {}).get(RESTARTED_FOR) == self.digest
+        return is_marked or str(metadata.get("creationTimestamp", "")) > self.times.get(metadata["namespace"], "")
+
+    def is_stale(self, pod: Pod) -> bool:
+        """Return whether a pod on a running Node may have read the old CA."""
+        return mounts_ca(pod) and pod["spec"].get("nodeName") in self.running_nodes and not self.predates(pod)
+
+    def relevant(self, pods: Sequence[Pod]) -> list[Pod]:
+        """Return the pods on running Nodes, and the replacements that have no Node yet."""
+
+        def counts(pod: Pod) -> bool:
+            node = pod["spec"].get("nodeName")
+            return node in self.running_nodes if node else self.predates(pod)
+
+        return [pod for pod in pods if not is_finished(pod) and counts(pod)]
+
+
+def mounts_ca(pod: Pod) -> bool:
+    """Return whether a pod is active and has the CA, as every pod with a service account token does."""
+    volumes = pod["spec"].get("volumes") or ()
+    sources = [*volumes, *(source for volume in volumes for source in field_of(volume, "projected.sources") or ())]
+    return is_active(pod) and any(field_of(source, "configMap.name") == ROOT_CA for source in sources)
+
+
+def changed_at(config_map: Object) -> str:
+    """Return when an object was last written, in a format that sorts as text."""
+    metadata = config_map["metadata"]
+    times = (entry.get("time", "") for entry in metadata.get("managedFields") or ())
+    return str(max([metadata["creationTimestamp"], *times]))
+
+
+def is_available(pod: Pod, controller: Controller) -> bool:
+    """Return whether a pod has served for as long as its controller requires."""
+    return is_serving(pod) and ready_seconds(pod) >= controller.min_ready_seconds
+
+
+def choose_eviction(pods: Sequence[Pod], controller: Controller, count: int, publication: Publication) -> Pod | None:
+    """Return the stale pod that the workload can do without now. It had ``count`` pods before the first eviction.
+
+    A pod that serves goes only while all others do. That needs no memory, so a repetition takes no further pod down.
+    """
+    stale = [pod for pod in pods if publication.is_stale(pod)]
+    if broken := [pod for pod in stale if not is_serving(pod)]:
+        return broken[0]
+    is_complete = len(pods) >= count and all(is_available(pod, controller) for pod in pods)
+    return stale[0] if stale and is_complete else None
+
+
+def can_surge(controller: Controller) -> bool:
+    """Return whether a workload has one pod, whose replacement can start beside it after a change of the template.
+
+    An operator would revert that change. A claim or a port of the host may serve only one pod at a time.
+    """
+    spec = field_of(controller.found, "spec.template.spec") or {}
+    ports = (port for container in spec.get("containers") or () for port in container.get("ports") or ())
+    has_claim = any("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
+    is_exclusive = has_claim or spec.get("hostNetwork") or any(port.get("hostPort") for port in ports)
+    is_single = controller.reference.kind == "Deployment" and controller.wanted == 1
+    return is_single and not (is_exclusive or controller.spec.get("paused") or has_operator(controller))
+
+
+def has_operator(controller: Controller) -> bool:
+    """Return whether another object owns a workload."""
+    return bool(field_of(controller.found, "metadata.ownerReferences"))
+
 
 T = TypeVar("T")
 
@@ -89,12 +183,12 @@ class PodRestart:
             warn(self._wait_options.report, f"{problem}: {join_names(left, limit=10)}; {hint}")
 
     async def _read_publication(self, api: Client) -> Publication | Unmet:
-        namespaces = {pod["metadata"]["namespace"] for pod in await all_pods(api) if stale_pods.mounts_ca(pod)}
+        namespaces = {pod["metadata"]["namespace"] for pod in await all_pods(api) if mounts_ca(pod)}
         times = {}
         if namespaces:
             for item in (await api.get("/api/v1/configmaps", fieldSelector=f"metadata.name={ROOT_CA}"))["items"]:
                 if self._ca in (item.get("data") or {}).get("ca.crt", ""):
-                    times[item["metadata"]["namespace"]] = stale_pods.changed_at(item)
+                    times[item["metadata"]["namespace"]] = changed_at(item)
         if missing := namespaces - times.keys():
             seen = f"{ROOT_CA} lacks it in {join_names(sorted(missing), limit=3)}"
             return Unmet(seen, f"see the log of kube-controller-manager, {_HINT}", "the new CA to be published")
@@ -139,7 +233,7 @@ async def _find_workloads(api: Client, publication: Publication) -> list[_Worklo
 def _stage_of(controller: Controller) -> _Stage:
     if controller.reference.kind == "DaemonSet" and field_of(controller.found, "spec.template.spec.hostNetwork"):
         return _Stage.HOST_NETWORK
-    if stale_pods.has_operator(controller):
+    if has_operator(controller):
         return _Stage.OPERATED
     return _Stage.SYSTEM if controller.reference.namespace == "kube-system" else _Stage.APPLICATIONS
 
@@ -152,19 +246,19 @@ async def _advance(api: Client, workload: _Workload, publication: Publication) -
         return False
     pods = publication.relevant([pod async for pod in controllers.pods(reference, controller.selector)])
     wanted = controller.needed(workload.count)
-    available = [pod for pod in pods if stale_pods.is_available(pod, controller)]
+    available = [pod for pod in pods if is_available(pod, controller)]
     seen = next((describe(pod) for pod in pods if pod not in available), f"it has {len(available)} ready pods")
     if not any(map(publication.is_stale, pods)):
         if len(available) >= min(workload.serving, wanted):
             return False
-    elif workload.serving and stale_pods.can_surge(controller):
+    elif workload.serving and can_surge(controller):
         annotations = field_of(controller.found, "spec.template.metadata.annotations") or {}
         if annotations.get(RESTARTED_FOR) != publication.digest:
             template = {"metadata": {"annotations": {RESTARTED_FOR: publication.digest}}}
             path = f"/apis/apps/v1/namespaces/{reference.namespace}/deployments/{reference.name}"
             await api.merge(path, {"spec": {"template": template}})
             return True
-    elif pod := stale_pods.choose_eviction(pods, controller, wanted, publication):
+    elif pod := choose_eviction(pods, controller, wanted, publication):
         obstacle = await request_eviction(api, pod)
         if not obstacle:
             return True

@@ -24,8 +24,16 @@ from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
-from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
+from talos_stacks.lifecycle.servers.spec import (
+    GUIDE,
+    Answer,
+    BootIso,
+    BootStep,
+    SilentServer,
+    identifiers,
+    is_power_cycle_confirmed,
+    next_step,
+)
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 

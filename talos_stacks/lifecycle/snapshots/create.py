@@ -1,27 +1,33 @@
-"""Take an etcd snapshot from a running cluster, and store it encrypted."""
+"""Take an etcd snapshot from a running cluster, or from a member's database file, and store it encrypted."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Sequence
+import hashlib
+import math
+import struct
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import datetime
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
-from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
 from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
-from talos_stacks.lifecycle.snapshots.errors import (
+from talos_stacks.lifecycle.snapshots.storage import (
+    AUTOMATIC,
+    PLAIN,
     BrokenStreamError,
     NoHealthyVoterError,
     SnapshotError,
+    SnapshotStorage,
     UnreachableError,
+    snapshot_name,
+    time_in,
 )
-from talos_stacks.lifecycle.snapshots.names import AUTOMATIC, PLAIN, snapshot_name, time_in
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
 _PROMPT = 2.0
 """Seconds after which the members that have responded are tried before those that have not."""
@@ -148,3 +154,62 @@ async def _probe(client_pool: ClientPool, node: Addressable) -> EtcdStatus | str
     except TalosError as error:
         return str(error)
     return status
+
+
+_META = struct.Struct("<24xI28xQ")
+"""The page size and the number of used pages in bbolt's first meta page (internal/common/meta.go)."""
+_UNKNOWN_INDEX = -1
+"""Sorts a member that does not report its position after all others. Its file may still be readable."""
+
+
+async def copy_database(
+    machine: Addressable,
+    credentials: Credentials,
+    storage: SnapshotStorage,
+    recipients: Sequence[str],
+    *,
+    wait_options: WaitOptions,
+    name: str,
+) -> StoredSnapshot:
+    """Store the member's database as an encrypted snapshot. Raises SnapshotError, in which case nothing is stored.
+
+    The copy lacks what is only in the write-ahead log, and may be inconsistent if the member is writing.
+    """
+    async with wait_options.client_pool(credentials) as client_pool:
+        client = await client_pool.client(machine)
+        try:
+            with storage.writing(name) as file:
+                database = await encrypt(_with_hash(client.download(etcd.DATA)), recipients, file)
+        except (TalosError, BrokenStreamError) as error:
+            raise SnapshotError(f"cannot copy the etcd database of {machine.name}: {error}") from None
+    return StoredSnapshot(storage.location_of(name), machine.name, database.size, database.sha256)
+
+
+async def newest_data_first(
+    control_planes: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
+) -> list[Addressable]:
+    """Sort the Talos nodes by how much of the log their members have applied. Those that do not say come last."""
+    async with wait_options.client_pool(credentials) as client_pool:
+
+        async def applied_index(node: Addressable) -> int:
+            try:
+                return (await (await client_pool.client(node)).etcd_status()).raft_applied_index
+            except TalosError:
+                return _UNKNOWN_INDEX
+
+        nodes = list(filter(has_talos, control_planes))
+        indexes = await asyncio.gather(*map(applied_index, nodes))
+    return [node for _, node in sorted(zip(indexes, nodes, strict=True), key=lambda pair: -pair[0])]
+
+
+async def _with_hash(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Append the hash of a snapshot. Talos only logs a read error, so the file's header must show that it is whole."""
+    digest, header, size = hashlib.sha256(), b"", 0
+    async for chunk in chunks:
+        digest.update(chunk)
+        header += chunk[: _META.size - len(header)]
+        size += len(chunk)
+        yield chunk
+    if size < _META.size or size < math.prod(_META.unpack(header)):
+        raise BrokenStreamError(f"the file is truncated after {size} bytes; use another member")
+    yield digest.digest()

@@ -9,10 +9,9 @@ from typing import Any, BinaryIO
 
 import pyrage
 
-from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
-from talos_stacks.lifecycle.snapshots.errors import MissingKeyError, SnapshotError
-from talos_stacks.lifecycle.snapshots.origin import CaScanner, ClusterIdentity, read_members
+from talos_stacks.lifecycle.snapshots import settings
+from talos_stacks.lifecycle.snapshots.content import CaScanner, ClusterIdentity, SnapshotVerifier, read_members
+from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotError
 
 _CHUNK = 256 * 1024  # bytes; each chunk costs a thread switch
 _AGE = b"age-encryption.org/v1\n"
@@ -21,7 +20,7 @@ _TRUNCATED = "the snapshot cannot be fully decrypted: it is truncated or corrupt
 
 async def encrypt(chunks: AsyncIterator[bytes], recipients: Iterable[str], into: BinaryIO) -> SnapshotVerifier:
     """Encrypt a snapshot into a file, verify it, and return its size and hash. Raises SnapshotError."""
-    parsed = keys.recipients(recipients)
+    parsed = settings.recipients(recipients)
     reading, writing = os.pipe()  # pyrage pulls its input from a file
     encrypting = asyncio.create_task(asyncio.to_thread(_encrypt, reading, into, parsed))
     database = SnapshotVerifier()
@@ -136,7 +135,7 @@ class SnapshotFile:
 
     def _decrypt(self, writer: "_CallbackWriter") -> None:
         try:
-            pyrage.decrypt_io(self._file, writer, keys.identities(self._identity))  # type: ignore[arg-type]  # as above
+            pyrage.decrypt_io(self._file, writer, settings.parse_identities(self._identity))  # type: ignore[arg-type]  # as above
         except pyrage.DecryptError as error:
             if "No matching keys" not in str(error):
                 raise SnapshotError(_TRUNCATED) from None

@@ -1,7 +1,7 @@
-"""Take the snapshot that precedes a step that cannot be undone."""
+"""Take the snapshot that precedes a step that cannot be undone, and limit how many of them a stack keeps."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -10,12 +10,37 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.polling import WaitOptions, warn
-from talos_stacks.lifecycle.snapshots.copy import copy_database, newest_data_first
-from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, require_voter, take_snapshot
-from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError
-from talos_stacks.lifecycle.snapshots.names import AUTOMATIC, PLAIN, snapshot_name
-from talos_stacks.lifecycle.snapshots.retention import expired_snapshots
+from talos_stacks.lifecycle.snapshots.create import (
+    StoredSnapshot,
+    copy_database,
+    newest_data_first,
+    require_voter,
+    take_snapshot,
+)
 from talos_stacks.lifecycle.snapshots.settings import SnapshotTarget
+from talos_stacks.lifecycle.snapshots.storage import (
+    AUTOMATIC,
+    PLAIN,
+    NoHealthyVoterError,
+    SnapshotError,
+    UnreachableError,
+    snapshot_name,
+    time_in,
+)
+
+_KEPT = 5
+
+
+def expired_snapshots(cluster: str, names: Iterable[str]) -> list[str]:
+    """Return all automatic snapshots but the newest ones, and the first one of each of the latest days that have any.
+
+    The first of a day is kept so that the repetitions of a failing update cannot displace the snapshot before it.
+    """
+    times = {name: time for name in sorted(names) if (time := time_in(name, cluster, AUTOMATIC))}
+    first_of_day = {time.date(): name for name, time in reversed(times.items())}
+    kept = {*list(times)[-_KEPT:], *(first_of_day[day] for day in sorted(first_of_day)[-_KEPT:])}
+    return [name for name in times if name not in kept]
+
 
 T = TypeVar("T")
 RETRY_DELAYS = (0.0, 2.0, 4.0)

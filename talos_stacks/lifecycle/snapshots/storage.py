@@ -4,6 +4,7 @@ import contextlib
 import tempfile
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import urlsplit
@@ -18,11 +19,50 @@ from talos_stacks.clients.object_store import (
 )
 from talos_stacks.core.files import PRIVATE, ignore_folder, replacing
 from talos_stacks.core.pipeline import is_pipeline
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.project.git_ignore import keep_out_of_git
 
 if TYPE_CHECKING:
     from obstore.store import S3Store
+
+
+class SnapshotError(Exception):
+    """A failed snapshot or restore. The message has the problem and the fix."""
+
+
+class BrokenStreamError(SnapshotError):
+    """A member sent something other than a complete snapshot. Another member may succeed."""
+
+
+class MissingKeyError(SnapshotError):
+    """None of the given identities can decrypt the snapshot."""
+
+
+class NoHealthyVoterError(SnapshotError):
+    """No member can give a snapshot, because etcd is unreachable or has no quorum."""
+
+
+class UnreachableError(NoHealthyVoterError):
+    """No control plane can be reached, so etcd may well be healthy."""
+
+
+PLAIN = ".db.age"
+AUTOMATIC = ".auto.db.age"
+"""The suffix of the snapshots that ``retention`` may delete."""
+_TIME = "%Y%m%dT%H%M%SZ"
+
+
+def snapshot_name(prefix: str, suffix: str = PLAIN) -> str:
+    """Return a file name with the current time."""
+    return f"{prefix}-{datetime.now(UTC):{_TIME}}{suffix}"
+
+
+def time_in(name: str, prefix: str, suffix: str) -> datetime | None:
+    """Return the time in a result of `snapshot_name`, or None if the name is of another form."""
+    try:
+        return datetime.strptime(name, f"{prefix}-{_TIME}{suffix}").replace(tzinfo=UTC)
+    except ValueError:
+        return None
+
 
 S3 = "s3://"
 _S3_HINT = "check the connection, backup.endpoint, backup.region, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"

@@ -1,8 +1,9 @@
 """Grant and revoke Talos API access in Kubernetes. Every retry starts from the live state."""
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.client import unless_not_found
@@ -11,14 +12,96 @@ from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.polling import Report
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
-from talos_stacks.lifecycle.talos_access import objects
-from talos_stacks.lifecycle.talos_access.objects import NAMESPACE_OBJECT, AccessObject, is_managed
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
-from talos_stacks.topology.talos_access import NAMESPACE, TALOS_ROLES
+from talos_stacks.topology.talos_access import CONFIG_MAP, NAMESPACE, TALOS_ROLES, account_name
+
+MANAGER = "talos-stacks"
+_LABEL = "app.kubernetes.io/managed-by"
+_RBAC = "rbac.authorization.k8s.io"
+
+
+@dataclass(frozen=True)
+class AccessObject:
+    """An object in the namespace of ``talosAccess``, or that Namespace. ``content`` has its top-level fields."""
+
+    api_version: str
+    kind: str
+    name: str
+    content: Mapping[str, Any] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        """``RoleBinding talos-access/reader``."""
+        return f"{self.kind} {self.name if self._is_namespace else f'{NAMESPACE}/{self.name}'}"
+
+    @property
+    def path(self) -> str:
+        """The object's API path."""
+        root = f"/apis/{self.api_version}" if "/" in self.api_version else f"/api/{self.api_version}"
+        return f"{root}/namespaces/{NAMESPACE}{'' if self._is_namespace else f'/{self.kind.lower()}s/{self.name}'}"
+
+    @property
+    def manifest(self) -> dict[str, Any]:
+        """The object to apply."""
+        namespace = {} if self._is_namespace else {"namespace": NAMESPACE}
+        metadata = {"name": self.name, **namespace, "labels": {_LABEL: MANAGER}}
+        return {"apiVersion": self.api_version, "kind": self.kind, "metadata": metadata, **self.content}
+
+    def difference(self, live: Object | None) -> str:
+        """Describe how a live object differs, or return an empty string."""
+        if live is None:
+            return "is missing"
+        is_same = is_managed(live) and all(live.get(key) == value for key, value in self.content.items())
+        return "" if is_same else "differs"
+
+    @property
+    def _is_namespace(self) -> bool:
+        return self.kind == "Namespace"
+
+
+NAMESPACE_OBJECT = AccessObject("v1", "Namespace", NAMESPACE)
+
+
+def is_managed(live: Object) -> bool:
+    """Return whether a live object has the label of this program."""
+    return bool((live["metadata"].get("labels") or {}).get(_LABEL) == MANAGER)
+
+
+def config_map(access: TalosAccess) -> AccessObject:
+    """Return the ConfigMap that `talos-stacks login` reads. Its lists are separated by spaces."""
+    lists = {"endpoints": access.endpoints, "nodes": access.nodes, "roles": sorted(access.groups)}
+    data = {"name": access.cluster, **{key: " ".join(entries) for key, entries in lists.items()}}
+    return AccessObject("v1", "ConfigMap", CONFIG_MAP, {"data": data})
+
+
+def permissions(role: str, groups: Sequence[str] = ()) -> tuple[AccessObject, AccessObject]:
+    """Return the Role and the RoleBinding that let groups read the Secret of a Talos role, and the ConfigMap."""
+    name = account_name(role)
+    rules = [
+        {"apiGroups": [""], "resources": [resource], "resourceNames": [readable], "verbs": ["get"]}
+        for resource, readable in (("secrets", name), ("configmaps", CONFIG_MAP))
+    ]
+    binding = {
+        "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": name},
+        "subjects": [{"apiGroup": _RBAC, "kind": "Group", "name": group} for group in groups],
+    }
+    return (
+        AccessObject(f"{_RBAC}/v1", "Role", name, {"rules": rules}),
+        AccessObject(f"{_RBAC}/v1", "RoleBinding", name, binding),
+    )
+
+
+def service_account(role: str) -> AccessObject:
+    """Return the object for which Talos keeps a talosconfig with one role in a Secret."""
+    return AccessObject("talos.dev/v1alpha1", "ServiceAccount", account_name(role), {"spec": {"roles": [role]}})
+
+
+def role_secret(role: str) -> AccessObject:
+    """Return the Secret that Talos creates for a role."""
+    return AccessObject("v1", "Secret", account_name(role))
+
 
 T = TypeVar("T")
 Drift = dict[str, str]
@@ -93,13 +176,13 @@ class _Objects:
             await self._apply(item)
         for role in self._unused_roles:
             await self._delete_role(role)
-        accounts = {str(objects.service_account(role)): await self._issue(role) for role in self._access.groups}
+        accounts = {str(service_account(role)): await self._issue(role) for role in self._access.groups}
         return {name: problem for name, problem in accounts.items() if problem}
 
     async def revoke(self) -> None:
         for role in TALOS_ROLES:
             await self._delete_role(role)
-        await self._delete(objects.config_map(self._access))
+        await self._delete(config_map(self._access))
         namespace = await self._get(NAMESPACE_OBJECT)
         if namespace and (inside := await find_contained_object(self._api, namespace)):
             self._report(f"{NAMESPACE_OBJECT} was kept: it contains {inside}")
@@ -107,46 +190,46 @@ class _Objects:
             await self._delete(NAMESPACE_OBJECT)
 
     async def drift(self) -> Drift:
-        wanted = (*self._built_in_objects(), *map(objects.service_account, self._access.groups))
+        wanted = (*self._built_in_objects(), *map(service_account, self._access.groups))
         drift = {str(item): item.difference(await self._get(item)) for item in wanted}
         for role in self._unused_roles:  # a restored etcd snapshot can bring these back
-            for item in (*objects.permissions(role), objects.service_account(role)):
+            for item in (*permissions(role), service_account(role)):
                 drift[str(item)] = "is obsolete" if (live := await self._get(item)) and is_managed(live) else ""
         return {name: difference for name, difference in drift.items() if difference}
 
     def _built_in_objects(self) -> Iterator[AccessObject]:
         """Yield the objects whose kinds every API server knows."""
         yield NAMESPACE_OBJECT
-        yield objects.config_map(self._access)
+        yield config_map(self._access)
         for role, groups in self._access.groups.items():
-            yield from objects.permissions(role, groups)
+            yield from permissions(role, groups)
 
     async def _issue(self, role: str) -> str:
         """Apply a role's ServiceAccount. Return why it has no Secret yet, or an empty string."""
         try:
-            live = await self._apply(objects.service_account(role))
+            live = await self._apply(service_account(role))
         except KubernetesError as error:
             if error.status != HTTPStatus.NOT_FOUND:
                 raise
             return "cannot be created until Talos has added its CustomResourceDefinition"
         if reason := (live.get("status") or {}).get("failureReason"):
             return f"is rejected by Talos: {reason}"
-        return "" if await self._get(objects.secret(role)) else "has no Secret yet"
+        return "" if await self._get(role_secret(role)) else "has no Secret yet"
 
     async def _apply(self, item: AccessObject) -> Object:
         """Force the apply, because a manual edit must not keep a group's access."""
         live = await self._get(item)
         if live is not None and not item.difference(live):
             return live
-        applied = await self._api.apply(item.path, item.manifest, objects.MANAGER, force=True)
+        applied = await self._api.apply(item.path, item.manifest, MANAGER, force=True)
         self._report(f"{item} was {'updated' if live else 'created'}")
         return applied
 
     async def _delete_role(self, role: str) -> None:
-        for item in reversed(objects.permissions(role)):
+        for item in reversed(permissions(role)):
             await self._delete(item)
-        secret = objects.secret(role)
-        if await self._delete(objects.service_account(role)) and (live := await self._get(secret)):
+        secret = role_secret(role)
+        if await self._delete(service_account(role)) and (live := await self._get(secret)):
             with unless_not_found():  # the garbage collector may be faster
                 await self._api.delete(secret.path, live["metadata"]["uid"])
 

@@ -6,9 +6,8 @@ from functools import cached_property
 
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos.kubernetes_images import images
-from talos_stacks.lifecycle.health.try_mode import trial_end
 from talos_stacks.lifecycle.inspection.node_marks import MarkChanges, marks_in
-from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.node.config_markers import MARK, trial_end
 from talos_stacks.lifecycle.rollout.changes import ImageChange, TalosUpgrade, image_changes
 from talos_stacks.lifecycle.updates.found_work import with_config, with_talos
 from talos_stacks.lifecycle.updates.pending import PendingChanges

@@ -3,7 +3,7 @@
 import hashlib
 from dataclasses import replace
 
-from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.node.config_markers import MARK
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.state.begun_update import Targets
 from talos_stacks.state.deployed import Ahead, DeployedState, InstalledTalos

@@ -3,7 +3,7 @@
 import asyncio
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import COMMAND
 from talos_stacks.lifecycle.node.open_records import read_open_records

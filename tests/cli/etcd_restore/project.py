@@ -12,9 +12,9 @@ from types import SimpleNamespace
 
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.health.etcd import DATA
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
+from talos_stacks.lifecycle.snapshots.content import Member
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile, encrypt
-from talos_stacks.lifecycle.snapshots.origin import Member
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
 from talos_stacks.state.deployed import AppliedConfig
 from tests.cli.states import deployed_state
@@ -23,7 +23,7 @@ from tests.memory_cluster.machine import CLUSTER_NAME
 from tests.topology.stacks import CLUSTER_KEY
 from tests.versions import DEFAULT
 
-IDENTITY = keys.new_identity()
+IDENTITY = settings.new_identity()
 SNAPSHOT = Path("snapshot.db")
 RESTORED = ["Reset cp1", "Reset cp2", "Reset cp3", "EtcdRecover cp1", "Bootstrap cp1"]
 """The changes of a complete restore."""
@@ -47,7 +47,7 @@ class Project:
             "network": {"nodes": "192.0.2.0/24", "vip": "192.0.2.200", "interface": "eth0"},
             "platform": {"kind": "bare-metal"},
             "rollout": {"timeout": 4},
-            "backup": {"recipients": [keys.recipient_of(IDENTITY)], "to": "kept"},
+            "backup": {"recipients": [settings.recipient_of(IDENTITY)], "to": "kept"},
             "nodes": [node_entry(machine) for machine in machines],
         }
         nodes = {machine.name: _applied_config(machine) for machine in machines}
@@ -69,7 +69,7 @@ class Project:
 
         chunks = stream(SNAPSHOT.read_bytes())
         with SNAPSHOT.open("wb") as file:
-            asyncio.run(encrypt(chunks, [keys.recipient_of(identity)], file))
+            asyncio.run(encrypt(chunks, [settings.recipient_of(identity)], file))
 
     def lose_quorum(self):
         for node in self._memory.control_planes[1:]:

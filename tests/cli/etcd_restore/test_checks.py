@@ -10,9 +10,9 @@ import pytest
 from talos_stacks.engine.lock_holders import current_holders
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_lock import hold_stack_lock
-from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
-from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.origin import Member
+from talos_stacks.lifecycle.health.installation import RECONFIGURE
+from talos_stacks.lifecycle.snapshots import settings
+from talos_stacks.lifecycle.snapshots.content import Member
 from tests.cli.answers import assert_declined
 from tests.cli.etcd_restore.project import RESTORED, SNAPSHOT, checkpoints, node_entry, secrets
 from tests.cli.updates import Keyboard
@@ -99,7 +99,7 @@ def test_copy_with_one_damaged_meta_page_is_restored_from_the_other(project, pag
 
 
 def test_snapshot_for_another_key_needs_its_identity(project):
-    identity = keys.new_identity()
+    identity = settings.new_identity()
     project.encrypt_snapshot(identity)
     Path("other.key").write_text(identity)
     assert "identity" in project.rejection(*FORCED)

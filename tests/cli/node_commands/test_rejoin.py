@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.talos import Code
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings as keys
 from tests.cli.destroy.support import write_stack
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.storage import add_replica, add_user_volume

@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.cli.commands import reset
 from talos_stacks.clients.talos import Code
 from talos_stacks.engine.ports import port_access
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings as keys
 from tests.cli.destroy.support import write_stack
 from tests.memory_cluster.errors import RpcError
 from tests.state.entries import behind_gateway

@@ -23,7 +23,7 @@ from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.masking import add_secrets
 from talos_stacks.core.progress import activity, importing, still_waiting
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from tests.terminal import final_text
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()

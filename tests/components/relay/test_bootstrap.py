@@ -8,8 +8,7 @@ from talos_stacks.components.relay.bootstrap import bootstrap_once
 from talos_stacks.components.relay.recovery import Recovery
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, SnapshotStorage
 from talos_stacks.topology import load
 from tests.examples import lab_cluster
 from tests.lifecycle.snapshots.files import cluster_snapshot

@@ -14,7 +14,7 @@ from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 
 STEP_ERRORS = (
     *(pulumi.RunError, OperationError, RolloutStopped, TimeLimitReached, SnapshotError, InstallerPullError),

@@ -30,12 +30,10 @@ from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.plan import UpdateFacts
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, UpdateFacts
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.updates.catch_up import catch_up, find_drift
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.planning import plan_changes
+from talos_stacks.lifecycle.updates.pending import PendingChanges, plan_changes
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.begun_update import BegunUpdate

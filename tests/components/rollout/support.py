@@ -8,10 +8,10 @@ from unittest.mock import AsyncMock
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.health.quorum import Decision
-from talos_stacks.lifecycle.health.workload.spec import WorkloadCheck
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.workload.spec import WorkloadCheck
 from talos_stacks.topology import Topology, load
 from tests.examples import lab_cluster
 

@@ -15,8 +15,8 @@ from talos_stacks.core.internal_variables import REHEARSAL_FOLDER
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import precaution
-from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys
+from talos_stacks.lifecycle.snapshots.storage import NoHealthyVoterError, SnapshotError, UnreachableError
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.components.mocked import requests

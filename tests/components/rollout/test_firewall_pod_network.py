@@ -7,9 +7,9 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.pod_network import PodNetworkWatch
+from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError, LostConnectionError
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 from talos_stacks.components.rollout.direct_route import require_direct_routes
 
-from talos_stacks.lifecycle.node import local_routes
+from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
@@ -20,6 +20,6 @@ async def test_only_the_first_preview_warns(
 ) -> None:
     monkeypatch.setattr("pulumi.runtime.is_dry_run", lambda: True)
     monkeypatch.setattr("pulumi.log.warn", warn := Mock())
-    monkeypatch.setattr(local_routes, "source_address", lambda _: ip_address("192.168.1.20"))
+    monkeypatch.setattr(direct_route, "source_address", lambda _: ip_address("192.168.1.20"))
     await require_direct_routes(load(small_cluster("openstack")), state, ())
     assert ("set platform.talosApi.open" in str(warn.call_args)) is is_reported

@@ -15,8 +15,8 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.topology import load
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology

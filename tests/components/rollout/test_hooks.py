@@ -15,7 +15,7 @@ from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.health import polling
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 from talos_stacks.lifecycle.rollout import scheduler
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.state.deployed import AppliedConfig, DeployedState

@@ -13,18 +13,17 @@ from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.gates import Gates
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.health.lease import Heartbeat
+from talos_stacks.lifecycle.health.kubelet import Heartbeat
 from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.node import lease_gate
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
-from talos_stacks.lifecycle.node.lease_reader import LeaseReader
-from talos_stacks.lifecycle.node.restart_gate import RollingRestart
+from talos_stacks.lifecycle.node.lease_gate import LeaseReader
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import StepKind
-from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
+from talos_stacks.lifecycle.rotation.apply import ConfigUpdater, RollingRestart
 from tests.advice.following import follow
 from tests.components.rollout.support import lab_topology
 from tests.documents import document
@@ -112,7 +111,7 @@ async def trio(tmp_path_factory):
 @pytest.fixture
 def lab(trio, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.SETTLE", 0.3)
-    monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 6)
+    monkeypatch.setattr("talos_stacks.lifecycle.health.kubelet.DEFAULT_DURATION", 6)
     return trio
 
 

@@ -17,7 +17,7 @@ from talos_stacks.components.update.machines import finish_update
 
 from talos_stacks.clients.talos import NotReady, https
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.components.rollout.support import CREDENTIALS

@@ -17,7 +17,7 @@ from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import example_topology

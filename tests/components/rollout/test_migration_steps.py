@@ -15,7 +15,7 @@ from talos_stacks.components.update.machines import finish_update
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.health.workload.spec import SKIP
+from talos_stacks.lifecycle.workload.spec import SKIP
 from talos_stacks.migration.kubeadm.preflight import LISTS, token
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load

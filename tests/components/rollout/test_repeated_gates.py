@@ -30,7 +30,7 @@ from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.rollout import effects
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import FINISHED, TARGETS, BegunUpdate, Targets

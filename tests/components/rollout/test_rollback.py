@@ -10,7 +10,7 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
-from talos_stacks.lifecycle.rollout import repeated_gates
+from talos_stacks.lifecycle.rollout import outcome
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.updates.catch_up import catch_up
 from talos_stacks.machinery.releases.versions import Contract
@@ -32,7 +32,7 @@ def plan(tmp_path_factory):
 
 @pytest.fixture
 def deploy(stack, probe, plan, monkeypatch):
-    monkeypatch.setattr(repeated_gates, "EffectCheck", lambda *_: AsyncMock(EffectCheck))  # These machines lack links.
+    monkeypatch.setattr(outcome, "EffectCheck", lambda *_: AsyncMock(EffectCheck))  # These machines lack links.
     stack.memory.max_calls = 50_000
     return lambda commit: Stack(stack.memory, plan(commit))
 

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
+from talos_stacks.lifecycle.rollout.health import HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology, settle, zoned_topology
 
 

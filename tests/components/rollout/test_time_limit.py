@@ -14,8 +14,8 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutStopped
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, settle, zoned_topology
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
+from talos_stacks.lifecycle.rollout.health import HealthSurvey
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
 
 

@@ -7,10 +7,10 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
+from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.components.rollout.workload_updates import errors_of, has_changed, reboot
 from tests.lifecycle.node.outages import NEW_VERSION, run

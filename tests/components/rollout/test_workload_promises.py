@@ -6,8 +6,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED, WORKLOADS
+from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.components.rollout.workload_updates import reboot, rolling_reboot, update
 from tests.lifecycle.node.outages import NEW_VERSION

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
+from talos_stacks.lifecycle.snapshots.settings import new_identity, recipient_of
 from talos_stacks.simulator.machine.kubernetes.arguments import NODE_MONITOR_ARGUMENTS
 from tests.e2e.support.etcd_api import inventory, kubeadm_identity
 from tests.e2e.support.killing import background_up, up_log

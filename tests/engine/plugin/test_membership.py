@@ -15,8 +15,8 @@ from talos_stacks.engine.plugin.resources.departure import DepartureResource
 from talos_stacks.engine.plugin.resources.membership import MembershipResource
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal import run
+from talos_stacks.lifecycle.node_removal.order import machine_turn
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.node_removal.turn import machine_turn
 from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.state.erasures import erasure_key
 

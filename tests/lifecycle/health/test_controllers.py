@@ -8,7 +8,7 @@ from google.protobuf.json_format import ParseDict
 from talos_stacks.clients.talos.gen import kubernetes_pb2, resources_pb2
 from talos_stacks.clients.talos.models import Resource, Service
 from talos_stacks.lifecycle.health import kubelet
-from talos_stacks.lifecycle.health.desired_pods import desired_pods
+from talos_stacks.lifecycle.health.static_pods import desired_pods
 
 FAILED_AT = datetime.fromisoformat("2026-12-26T05:51:03.748Z").timestamp()
 # Lines of `talosctl logs controller-runtime` on Talos v1.13.9, with the controller's name left open.

@@ -83,7 +83,7 @@ async def test_api_server_that_cannot_add_itself_to_the_service_counts_as_ready(
 
 
 async def test_alarm_during_a_change_neither_fails_its_lease_check_nor_blocks_the_next_update(lab, monkeypatch):
-    monkeypatch.setattr("talos_stacks.lifecycle.node.lease_reader._ALARM_INTERVAL", 0.05)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.lease_gate._ALARM_INTERVAL", 0.05)
     node, messages = node_of(lab), []
     wait_options = WaitOptions(timeout=30, report=messages.append)
     gate = LeaseGate([node], lab.credentials(), wait_options)

@@ -7,8 +7,12 @@ from talos_stacks.components.rollout.first_manifests import wait_for_first_manif
 
 from talos_stacks.clients.talos import Client, NotReady
 from talos_stacks.lifecycle.health import propagation
-from talos_stacks.lifecycle.health.manifest_errors import is_permanent, quotable_part
-from talos_stacks.lifecycle.health.manifest_status import manifest_faults, unloaded_manifests
+from talos_stacks.lifecycle.health.manifest_status import (
+    is_permanent,
+    manifest_faults,
+    quotable_part,
+    unloaded_manifests,
+)
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests
 from talos_stacks.lifecycle.manifests.spec import Manifests

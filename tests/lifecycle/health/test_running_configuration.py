@@ -9,7 +9,7 @@ import pytest
 
 from talos_stacks.clients.talos import Client, NotReady
 from talos_stacks.clients.talos.models import MachineStatus, Resource, Stage
-from talos_stacks.lifecycle.health import crashes, vip
+from talos_stacks.lifecycle.health import kubelet, vip
 from talos_stacks.lifecycle.health.conditions import BOOTED, KUBERNETES
 from talos_stacks.lifecycle.health.propagation import is_pending
 from talos_stacks.machinery.pki import new_token
@@ -245,7 +245,7 @@ class Log:
     ],
 )
 async def test_last_error_is_taken_from_the_log_without_secrets(log, error):
-    assert await crashes.last_error(log, "kubelet") == error
+    assert await kubelet.last_error(log, "kubelet") == error
 
 
 async def test_node_that_does_not_finish_booting_names_the_last_error_of_its_kubelet(node, monkeypatch):

@@ -4,9 +4,7 @@ import asyncio
 from contextlib import asynccontextmanager
 from unittest.mock import Mock
 
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
-from talos_stacks.lifecycle.health.shared_connections import shared_connections
+from talos_stacks.lifecycle.health.polling import NODE_PROBE, WaitOptions, shared_connections
 
 CREDENTIALS = Mock()
 DEFAULTS = WaitOptions()

@@ -9,10 +9,10 @@ import pytest
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health.workload.presets import PRESETS, find_checks
-from talos_stacks.lifecycle.health.workload.probe import NO_MATCH_SECONDS, UNPROVEN_SECONDS, WorkloadProbe
-from talos_stacks.lifecycle.health.workload.spec import PRESET_NAMES, Check, HealthChecks
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.presets import PRESETS, find_checks
+from talos_stacks.lifecycle.workload.probe import NO_MATCH_SECONDS, UNPROVEN_SECONDS, WorkloadProbe
+from talos_stacks.lifecycle.workload.spec import PRESET_NAMES, Check, HealthChecks
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from talos_stacks.topology.rollout import Preset

@@ -4,11 +4,9 @@ import pytest
 
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.kubernetes.controllers import Controller
-from talos_stacks.lifecycle.health.workload.baseline import Loss, read_baselines
-from talos_stacks.lifecycle.health.workload.relapses import ReadyPods
-from talos_stacks.lifecycle.health.workload.rolling_update import _max_unavailable
-from talos_stacks.lifecycle.health.workload.shortfalls import NO_NODE, ChangedNode, ShortfallSearch
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.lifecycle.workload.baseline import Loss, _max_unavailable, read_baselines
+from talos_stacks.lifecycle.workload.shortfalls import NO_NODE, ChangedNode, ReadyPods, ShortfallSearch
 from tests.lifecycle.node.workloads import POOL, evict
 
 KINDS = ["Deployment", "StatefulSet", "DaemonSet"]

@@ -4,7 +4,7 @@ import struct
 
 import pytest
 
-from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
+from talos_stacks.lifecycle.images.upload import HEADER_BYTES, import_problem
 from talos_stacks.simulator.image_factory.images import FORMATS
 
 GB = 10**9

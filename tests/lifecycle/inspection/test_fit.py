@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec as Content
 from talos_stacks.clients.talos.hardware import read_hardware
 from talos_stacks.lifecycle.inspection import fit
-from talos_stacks.lifecycle.inspection.disk_contents import DISK_DATA, data_fault
+from talos_stacks.lifecycle.inspection.fit import DISK_DATA, data_fault
 from talos_stacks.lifecycle.inspection.links import carrier_faults
 from talos_stacks.topology import load
 from tests.documents import document

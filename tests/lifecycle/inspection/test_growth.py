@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.talos.hardware import Content, VolumeStatus
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.inspection.growth import find_room
+from talos_stacks.lifecycle.inspection.disks import find_room
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.machineconfig.disk_settings import VolumeSettings

@@ -8,8 +8,7 @@ from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.clients.talos.gen.resources_pb2 import SecurityStateSpec, SystemDiskSpec
 from talos_stacks.clients.talos.hardware import VolumeStatus
 from talos_stacks.clients.talos.models import Resource, Service
-from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
-from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
 from talos_stacks.machineconfig.schematic import installed_schematic
 from tests.components.rollout.support import lab_topology
 from tests.lifecycle.inspection.support import DISKS, config, problems

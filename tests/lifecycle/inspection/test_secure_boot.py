@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.lifecycle.inspection.secure_boot import SECURE_BOOT_OFF, fault_of_installed_node
+from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF, fault_of_installed_node
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.topology import load

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.talos.hardware import Content, Disk, Hardware, VolumeStatus
-from talos_stacks.lifecycle.inspection.volume_fit import is_harmless
+from talos_stacks.lifecycle.inspection.disks import is_harmless
 from talos_stacks.machinery.sections import parse_shared
 from tests.documents import document
 

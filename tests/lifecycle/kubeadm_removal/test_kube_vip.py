@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.lifecycle.kubeadm_removal import kube_vip
+from talos_stacks.lifecycle.kubeadm_removal import run
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.lifecycle.kubeadm_removal.support import kube_vip_pod
 
@@ -27,8 +27,8 @@ CONTROL_PLANES = [NodeRef("cp-1", "10.0.0.31"), NodeRef("cp-down", "10.0.0.32"),
 @pytest.fixture
 def poll(monkeypatch):
     """Poll with the given pods, ten seconds after the previous poll."""
-    probe, clock = kube_vip.KubeVipProbe(CONTROL_PLANES), SimpleNamespace(now=0.0)
-    monkeypatch.setattr(kube_vip, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    probe, clock = run.KubeVipProbe(CONTROL_PLANES), SimpleNamespace(now=0.0)
+    monkeypatch.setattr(run, "time", SimpleNamespace(monotonic=lambda: clock.now))
 
     async def poll_with(*pods):
         async def get(path, **_):

@@ -3,9 +3,9 @@
 import pytest
 
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
+from talos_stacks.lifecycle.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from tests.lifecycle.kubeadm_removal.migration import Migration
 from tests.memory_cluster.errors import HttpError
 

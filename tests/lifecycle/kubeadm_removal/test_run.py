@@ -28,7 +28,7 @@ from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
-from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
+from talos_stacks.lifecycle.snapshots.settings import new_identity, recipient_of
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import client_certificate
 from tests.docs.outputs import assert_documented

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
+from talos_stacks.lifecycle.kubeadm_removal.run import KubeadmObservation, KubeadmRemovalStep, next_step
 
 
 @pytest.mark.parametrize(

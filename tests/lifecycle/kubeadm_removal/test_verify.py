@@ -10,8 +10,8 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.kubeadm_removal import verify
-from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
+from talos_stacks.lifecycle.kubeadm_removal import successors
+from talos_stacks.lifecycle.kubeadm_removal.successors import wait_until_interoperable
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from tests.clients.talos.polls import ONE_POLL
 
@@ -60,7 +60,7 @@ async def run_check(monkeypatch: pytest.MonkeyPatch, new: Server) -> dict[str, s
     async def client(client_pool: ClientPool, machine: NodeRef) -> Any:
         return opened(machine)
 
-    monkeypatch.setattr(verify, "_client", client)
+    monkeypatch.setattr(successors, "_client", client)
     await wait_until_interoperable(OLD, NEW, cast(ClientPool, None), WaitOptions(timeout=60, backoff=ONE_POLL))
     return new.etcd
 

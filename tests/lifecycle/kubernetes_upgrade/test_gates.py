@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
+from talos_stacks.lifecycle.kubernetes_upgrade.run import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.spec import NodeRef
 

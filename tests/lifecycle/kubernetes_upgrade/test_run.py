@@ -16,9 +16,9 @@ from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import request_pause
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
+from talos_stacks.lifecycle.node.config_markers import mark_as_tried
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder

@@ -6,8 +6,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError, inventory
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
-from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
-from talos_stacks.lifecycle.manifests.errors import describe_rejection
+from talos_stacks.lifecycle.manifests.apply import Applier, Outcome, describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner, PruneResult
 from talos_stacks.lifecycle.manifests.spec import changed, failures
 from talos_stacks.lifecycle.unknown import UNKNOWN

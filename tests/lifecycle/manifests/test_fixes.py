@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.client import Cause
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.lifecycle.manifests.fixes import CORRECT, describe_fix
+from talos_stacks.lifecycle.manifests.apply import CORRECT, describe_fix
 
 EPHEMERAL = {"spec": {"template": {"spec": {"volumes": [{"name": "cache", "ephemeral": {}}]}}}}
 

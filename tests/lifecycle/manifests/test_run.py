@@ -21,19 +21,21 @@ from talos_stacks.engine.plugin.resources.base import Call
 from talos_stacks.engine.plugin.resources.bootstrap_manifests import BootstrapManifestsResource
 from talos_stacks.engine.plugin.resources.manifests import ManifestsResource
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
-from talos_stacks.lifecycle.health.polling import Backoff
-from talos_stacks.lifecycle.health.probes import ONE_TRY
-from talos_stacks.lifecycle.health.workload.spec import SKIP
+from talos_stacks.lifecycle.health.polling import ONE_TRY, Backoff
 from talos_stacks.lifecycle.manifests import unverified
-from talos_stacks.lifecycle.manifests.bootstrap import create_bootstrap_objects
-from talos_stacks.lifecycle.manifests.last_check import record_new_cluster, wait_for_entries
-from talos_stacks.lifecycle.manifests.run import sync_manifests
+from talos_stacks.lifecycle.manifests.run import (
+    create_bootstrap_objects,
+    record_new_cluster,
+    sync_manifests,
+    wait_for_entries,
+)
 from talos_stacks.lifecycle.manifests.secrets import write_secrets
 from talos_stacks.lifecycle.manifests.spec import INVENTORIED, BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.manifests.survey import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
+from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.clients.kubernetes.store import Json, Store
 from tests.components.rollout.support import lab_topology
 from tests.docs.outputs import assert_documented

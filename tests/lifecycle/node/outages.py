@@ -11,11 +11,11 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, UNVERIFIED, Marker, Phase
+from talos_stacks.lifecycle.node.config_change import stage_and_reboot
+from talos_stacks.lifecycle.node.machine_change import prepare_power_off
 from talos_stacks.lifecycle.node.outage import NodeOutage
-from talos_stacks.lifecycle.node.power_off import prepare_power_off
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.lifecycle.node.staged_config import stage_and_reboot
 from talos_stacks.lifecycle.node.wipe import Wipe, wipe
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership

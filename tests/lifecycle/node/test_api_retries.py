@@ -9,8 +9,7 @@ import pytest
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
-from talos_stacks.lifecycle.health.probes import ONE_TRY
+from talos_stacks.lifecycle.health.polling import ONE_TRY, Backoff, WaitOptions
 from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.spec import NodeRef

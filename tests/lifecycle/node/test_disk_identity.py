@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.models import Disk
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.inspection import disk_identity
 from talos_stacks.lifecycle.inspection.disk_identity import DataDisks
-from talos_stacks.lifecycle.node.wipe_plan import make_plan
+from talos_stacks.lifecycle.node.wipe import make_plan
 
 DISK = Disk("/dev/sdb", 1 << 30, "", "", "", "/slot1", system_disk=False, readonly=False)
 BLANK, TABLE = Content(dev_path="/dev/sdb"), Content(dev_path="/dev/sdb", name="gpt")

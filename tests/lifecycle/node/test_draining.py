@@ -7,9 +7,9 @@ import pytest
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import CORDON, TALOSCTL_CORDON
 from talos_stacks.lifecycle.node.spec import PriorState
+from talos_stacks.lifecycle.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.state.report import ProgramReport, send
 from tests.lifecycle.node.outages import (
     every_operation,

@@ -10,12 +10,11 @@ import pytest
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.health.workload.erased_disk_watch import REPAIR_SECONDS, ErasedDiskWatch
-from talos_stacks.lifecycle.health.workload.erased_disks import LonghornDisks
-from talos_stacks.lifecycle.health.workload.spec import Check, HealthChecks
-from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
+from talos_stacks.lifecycle.node.losses import describe_erased_disks
 from talos_stacks.lifecycle.node.rejoin import rejoin
+from talos_stacks.lifecycle.workload.longhorn import REPAIR_SECONDS, ErasedDiskWatch, LonghornDisks
+from talos_stacks.lifecycle.workload.spec import Check, HealthChecks
 from talos_stacks.simulator.machine.storage import StorageLayout
 from tests.clients.kubernetes.server import Api
 from tests.lifecycle.node.outages import outage_of

@@ -9,10 +9,9 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster
 from talos_stacks.lifecycle.health.node_status import NodeReport
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.inspection.effects import inspect_node
-from talos_stacks.lifecycle.inspection.probes import RunningNode
-from talos_stacks.lifecycle.node import growth
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE
+from talos_stacks.lifecycle.inspection.effects import RunningNode, inspect_node
+from talos_stacks.lifecycle.node import machine_change
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.simulator.machine.hardware import GIB, Disk
@@ -29,7 +28,7 @@ PROVISIONING = {"diskSelector": {"match": "disk.serial == 'D'"}, "minSize": "1Gi
 @pytest.fixture
 async def lab(tmp_path, monkeypatch):
     """The machine a, with the volume on a disk of 10 GiB, and an empty disk of 5 GiB."""
-    monkeypatch.setattr(growth, "_RESIZE_SECONDS", 0)
+    monkeypatch.setattr(machine_change, "_RESIZE_SECONDS", 0)
     async for lab in running(tmp_path):
         disks = [{}, {"name": "/dev/sdb", "serial": "D", "size": 10 * GIB}, {"name": "/dev/sdc", "size": 5 * GIB}]
         machine = await lab.in_maintenance("a", 11, platform="nocloud", disks=disks)
@@ -50,7 +49,7 @@ def new_growth(lab, with_volume, empty):
     """Return the step of an update that knows nothing of earlier ones."""
     task = Outage(reference(lab), True, (reference(lab),), 30, 0, False, True)
     sizes = {"u-own": 0, "u-first": with_volume * GIB, "u-second": empty * GIB}
-    return growth.VolumeGrowth(task, sizes, lab.credentials(), lambda _: None)
+    return machine_change.VolumeGrowth(task, sizes, lab.credentials(), lambda _: None)
 
 
 async def unused_room(lab):

@@ -8,12 +8,12 @@ import pytest_asyncio
 
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.workload.spec import SKIP, Check, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node import kubernetes_node
-from talos_stacks.lifecycle.node.decision import Change
+from talos_stacks.lifecycle.node.config_change import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.node.node_gates import NodeGates
-from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.node_removal import run
+from talos_stacks.lifecycle.workload.decision import Change
+from talos_stacks.lifecycle.workload.spec import SKIP, Check, HealthChecks, WorkloadCheck
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from tests.lifecycle.node.support import changed

@@ -4,7 +4,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from talos_stacks.lifecycle.node import local_routes
+from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 
@@ -18,10 +18,10 @@ def warning(monkeypatch: pytest.MonkeyPatch, kind: str, source: str | None, **pl
         address = source if str(destination).startswith("10.30.") else HOME
         return address and ip_address(address)
 
-    monkeypatch.setattr(local_routes, "source_address", source_address)
+    monkeypatch.setattr(direct_route, "source_address", source_address)
     cluster = small_cluster(kind)
     cluster["platform"] |= platform
-    return str(local_routes.check_route_to_new_machines(load(cluster)) or "")
+    return str(direct_route.check_route_to_new_machines(load(cluster)) or "")
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.lifecycle.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.lifecycle.node.losses import find_losses
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.longhorn import find_last_replicas, moves_replicas_on_cordon
 from tests.clients.kubernetes.server import Api, node, pod
 
 A = NodeRef("a", "192.0.2.1")

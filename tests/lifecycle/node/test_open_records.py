@@ -19,7 +19,6 @@ from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView
 from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.annotations import (
     ANNOTATION,
     CORDON,
@@ -31,6 +30,7 @@ from talos_stacks.lifecycle.node.annotations import (
     command_annotation,
 )
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node, read_deployed_records, read_open_records
+from talos_stacks.lifecycle.workload.spec import SKIP
 from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import ProgramReport

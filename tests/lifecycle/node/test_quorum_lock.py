@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.node.quorum_lock import cluster_lock, quorum_lock, release_and_remove
+from talos_stacks.lifecycle.node.etcd_member import cluster_lock, quorum_lock, release_and_remove
 
 
 def lock(memory, **credentials):

@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.node.annotations import (
     command_marker_in,
     recorded_disks_in,
 )
-from talos_stacks.lifecycle.node.power_off import prepare_power_off
+from talos_stacks.lifecycle.node.machine_change import prepare_power_off
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from tests.lifecycle.node.outages import outage_of, power_probe, refusal, run, stall_kubernetes, steps
 from tests.memory_cluster.errors import HttpError, LostConnectionError, NotSentError, RpcError

@@ -8,9 +8,9 @@ import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
-from talos_stacks.lifecycle.node.decision import Change
+from talos_stacks.lifecycle.workload.decision import Change
+from talos_stacks.lifecycle.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from tests.lifecycle.node.outages import raise_alarm
 from tests.lifecycle.node.workloads import (
     POOL,

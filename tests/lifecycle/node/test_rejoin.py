@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.clients.talos import Code
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, WHOLE_CLUSTER
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
 from tests.memory_cluster.errors import RpcError

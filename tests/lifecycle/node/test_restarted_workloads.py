@@ -10,7 +10,7 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
-from talos_stacks.lifecycle.node.restart_gate import RollingRestart
+from talos_stacks.lifecycle.rotation.apply import RollingRestart
 from tests.lifecycle.node.workloads import add_shop
 
 OLD, NEW = (f"ghcr.io/siderolabs/kubelet:v1.35.{patch}" for patch in (1, 2))

@@ -5,8 +5,8 @@ import pytest
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.models import RebootMode, Stage
+from talos_stacks.lifecycle.node.config_change import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tests.documents import document

@@ -2,8 +2,8 @@
 
 import pytest
 
-from talos_stacks.lifecycle.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
+from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 

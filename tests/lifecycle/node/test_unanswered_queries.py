@@ -8,7 +8,6 @@ import pytest
 from talos_stacks.components.rollout.image_drift import check_image_drift
 
 from talos_stacks.clients.talos import ApplyMode, Code, NotReady, TalosError
-from talos_stacks.lifecycle.health.workload.spec import HealthChecks, WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial, TrialError
@@ -17,6 +16,7 @@ from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.outage import Disruption
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.rollout.soak import Soak
+from talos_stacks.lifecycle.workload.spec import HealthChecks, WorkloadCheck
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.state.deployed import AppliedConfig
 from tests.lifecycle.node.outages import outage_of, refusal, run

@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.models import Disk
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.inspection.disk_identity import DataDisks
 from talos_stacks.lifecycle.node.annotations import COMMAND, CommandMarker, command_annotation
-from talos_stacks.lifecycle.node.wipe_plan import make_plan
+from talos_stacks.lifecycle.node.wipe import make_plan
 
 WEEK = 7 * 24 * 3600
 

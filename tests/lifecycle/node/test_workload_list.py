@@ -6,10 +6,10 @@ import json
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
-from talos_stacks.lifecycle.health.workload.spec import WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED, WORKLOADS
-from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.node_gates import NodeGates
+from talos_stacks.lifecycle.workload.decision import Change
+from talos_stacks.lifecycle.workload.spec import WorkloadCheck
 from tests.lifecycle.node.outages import refusal, run
 from tests.lifecycle.node.workloads import REBOOT, add_shop, break_network, damage, evict, new_gate
 from tests.memory_cluster.errors import HttpError, RpcError

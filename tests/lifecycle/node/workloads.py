@@ -6,10 +6,10 @@ import pytest
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.health.workload.spec import WorkloadCheck
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
-from talos_stacks.lifecycle.node.decision import Change
 from talos_stacks.lifecycle.node.node_gates import NodeGates
+from talos_stacks.lifecycle.workload.decision import Change
+from talos_stacks.lifecycle.workload.spec import WorkloadCheck
 
 REBOOT = Change()
 POOL = {"pool": "web"}

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from talos_stacks.lifecycle.node_removal.queue import ARRIVAL_SECONDS, RetirementQueue
+from talos_stacks.lifecycle.node_removal.order import ARRIVAL_SECONDS, RetirementQueue
 
 DURATION = 10
 

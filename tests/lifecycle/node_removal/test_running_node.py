@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import Code
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 from talos_stacks.lifecycle.node_removal.run import is_up, remove_old_name
 from tests.clients.kubernetes.server import node
 from tests.lifecycle.node_removal.in_memory import assert_rejected, membership, remove

@@ -8,7 +8,7 @@ from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.errors import EndpointError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
-from talos_stacks.lifecycle.health.probes import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import NODE_PROBE
 from talos_stacks.lifecycle.node.annotations import CORDON
 from tests.lifecycle.node_removal.in_memory import assert_rejected, remove
 from tests.memory_cluster.errors import RpcError

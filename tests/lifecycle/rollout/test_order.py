@@ -8,11 +8,11 @@ import pytest
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout import scheduler as scheduler_module
+from talos_stacks.lifecycle.rollout.health import HealthSurvey
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import RolloutOrder, by_zone
 from talos_stacks.lifecycle.rollout.runner import NodeRunner
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler, RolloutStopped
-from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from tests.components.rollout.support import FakeProbe, lab_topology, settle, zoned_topology
 
 WORKERS = ("b1", "a1", "b2", "db1", "a2", "b3", "db2")

@@ -5,8 +5,7 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster, compare_configs, early_config
-from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind, UpdateFacts, plan_rollout
 from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.machineconfig.plan import unchecked_plan

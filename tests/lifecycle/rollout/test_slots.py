@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
-from talos_stacks.lifecycle.rollout.slots import Slots
+from talos_stacks.lifecycle.rollout.scheduler import Slots
 from tests.components.rollout.support import settle
 
 ORDER = RolloutOrder(tuple(Group({f"{zone}{number}": "worker" for number in (1, 2, 3)}, limit=2) for zone in "ab"))

@@ -10,10 +10,10 @@ from talos_stacks.clients.kubernetes import pods
 from talos_stacks.clients.kubernetes.node_addons import NodeAddons
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.workload.spec import SKIP
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.usable_cluster import wait_until_usable, warn_unless_usable
+from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.checkout import ROOT
 from tests.components.rollout.support import lab_topology
 from tests.documents import document

@@ -21,8 +21,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.servers.run import ServerControl, connect
-from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
-from talos_stacks.lifecycle.servers.steps import Answer, BootStep
+from talos_stacks.lifecycle.servers.spec import POWER_CYCLE, Answer, BootStep
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine import releases

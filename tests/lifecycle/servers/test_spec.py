@@ -3,8 +3,16 @@
 import pytest
 
 from talos_stacks.lifecycle.servers import spec
-from talos_stacks.lifecycle.servers.spec import POWER_CYCLE, BootIso, check_redfish_extra, describe_boot
-from talos_stacks.lifecycle.servers.steps import BootStep, SilentServer, identifiers, next_step
+from talos_stacks.lifecycle.servers.spec import (
+    POWER_CYCLE,
+    BootIso,
+    BootStep,
+    SilentServer,
+    check_redfish_extra,
+    describe_boot,
+    identifiers,
+    next_step,
+)
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.loader import load_for_boot

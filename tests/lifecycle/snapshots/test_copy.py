@@ -3,10 +3,9 @@
 import pytest
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.copy import copy_database
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots import settings
+from talos_stacks.lifecycle.snapshots.create import copy_database
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, SnapshotStorage
 from tests.lifecycle.snapshots.files import cluster_snapshot
 
 DATABASE = cluster_snapshot([])[:-32]
@@ -18,7 +17,7 @@ async def test_copy_that_lacks_one_byte_is_not_stored(memory, monkeypatch, tmp_p
             yield database
 
         monkeypatch.setattr(Client, "download", download)
-        recipients = [keys.recipient_of(keys.new_identity())]
+        recipients = [settings.recipient_of(settings.new_identity())]
         arguments = (memory.control_planes[0], memory.credentials, SnapshotStorage(".", tmp_path), recipients)
         await copy_database(*arguments, wait_options=memory.wait_options(), name="copy")
 

@@ -7,17 +7,16 @@ import pytest
 from grpclib import GRPCError, Status
 
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, SnapshotStorage
 from tests.clients.talos.machines import FakeCluster, cluster
 from tests.lifecycle.snapshots.files import snapshot
 
 pytestmark = pytest.mark.slow
 
-IDENTITY = keys.new_identity()
+IDENTITY = settings.new_identity()
 
 
 @pytest.fixture(autouse=True)
@@ -36,7 +35,7 @@ def not_started(call):
 
 
 async def snapshot_of(machines: FakeCluster, folder: Path) -> StoredSnapshot:
-    recipients = [keys.recipient_of(IDENTITY)]
+    recipients = [settings.recipient_of(IDENTITY)]
     wait_options = WaitOptions(call_timeout=60, attempts=1, ports=machines.ports)
     return await take_snapshot(
         "demo",

@@ -7,15 +7,15 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile, encrypt
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from tests.lifecycle.snapshots.files import snapshot
 
 pytestmark = pytest.mark.slow
 
-IDENTITY = keys.new_identity()
-RECIPIENT = keys.recipient_of(IDENTITY)
+IDENTITY = settings.new_identity()
+RECIPIENT = settings.recipient_of(IDENTITY)
 SNAPSHOT = snapshot(300)
 
 
@@ -68,16 +68,16 @@ async def test_memory_does_not_grow_with_the_snapshot(tmp_path):
 
 
 async def test_each_recipient_can_decrypt() -> None:
-    other = keys.new_identity()
+    other = settings.new_identity()
     file = io.BytesIO()
-    await encrypt(pieces(SNAPSHOT), [RECIPIENT, keys.recipient_of(other)], file)
-    for identity in (IDENTITY, other, f"# created: now\n{keys.new_identity()}\n{other}\n"):
+    await encrypt(pieces(SNAPSHOT), [RECIPIENT, settings.recipient_of(other)], file)
+    for identity in (IDENTITY, other, f"# created: now\n{settings.new_identity()}\n{other}\n"):
         SnapshotFile(file, identity).check()
 
 
 async def test_wrong_key_is_rejected() -> None:
     with pytest.raises(SnapshotError, match="not encrypted to this stack's key"):
-        SnapshotFile(await encrypted(), keys.new_identity()).check()
+        SnapshotFile(await encrypted(), settings.new_identity()).check()
 
 
 @pytest.mark.parametrize("identity", ["", "AGE-SECRET-KEY-1HUNTER2", IDENTITY[:-1]], ids=["empty", "short", "cut off"])
@@ -181,4 +181,4 @@ async def test_damaged_header_is_not_blamed_on_the_key():
 
 def test_recipient_with_a_typo_is_detected() -> None:
     wrong = RECIPIENT[:-1] + ("q" if RECIPIENT[-1] != "q" else "p")
-    assert list(keys.invalid_recipients([RECIPIENT, wrong])) == [wrong]
+    assert list(settings.invalid_recipients([RECIPIENT, wrong])) == [wrong]

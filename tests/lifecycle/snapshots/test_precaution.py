@@ -6,11 +6,10 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.lifecycle.health.etcd import DATA
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.precaution import Precaution
-from talos_stacks.lifecycle.snapshots.retention import expired_snapshots
+from talos_stacks.lifecycle.snapshots.precaution import Precaution, expired_snapshots
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.topology import TopologyError, load
@@ -90,7 +89,7 @@ def test_derived_key_never_changes_and_ignores_line_breaks():
         "-----BEGIN X-----\nYWJj\nZGVm\n-----END X-----\n",
         "-----BEGIN X-----\r\nYWJjZGVm\r\n-----END X-----",
     ):
-        assert keys.recipient_of(keys.derive_identity(text)) == recipient
+        assert settings.recipient_of(settings.derive_identity(text)) == recipient
 
 
 @pytest.mark.parametrize("value", [True, 0, "false"])

@@ -3,8 +3,8 @@
 import pytest
 
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataState
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError, UnreachableError
 from talos_stacks.lifecycle.snapshots.restore import LEADERLESS_SECONDS, prove_quorum_loss
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, UnreachableError
 
 MAX_SILENCE = 3
 """Seconds for which a node may be silent: a quarter of the timeout."""

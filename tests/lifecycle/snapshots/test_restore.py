@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.health import etcd, quorum_loss
 from talos_stacks.lifecycle.health.members import EtcdCluster
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from tests.clients.talos import machines
 from tests.clients.talos.polls import wait_options
 

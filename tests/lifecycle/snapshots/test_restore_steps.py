@@ -8,8 +8,8 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.revision import with_new_revision
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from tests.lifecycle.snapshots.files import cluster_snapshot
 from tests.memory_cluster.errors import LostConnectionError, RpcError
 

@@ -5,14 +5,18 @@ from datetime import UTC, datetime
 
 import pytest
 
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time, take_snapshot
-from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError, UnreachableError
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.storage import (
+    NoHealthyVoterError,
+    SnapshotError,
+    SnapshotStorage,
+    UnreachableError,
+)
 from tests.lifecycle.snapshots.files import snapshot
 from tests.memory_cluster.errors import LostConnectionError
 
-RECIPIENTS = [keys.recipient_of(keys.new_identity())]
+RECIPIENTS = [settings.recipient_of(settings.new_identity())]
 
 
 @pytest.fixture

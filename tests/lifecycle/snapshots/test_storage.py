@@ -9,8 +9,7 @@ import pytest
 
 from talos_stacks.clients import object_store
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, SnapshotStorage
 from tests.lifecycle.snapshots.files import bucket
 from tests.projects import files_added_by_git
 

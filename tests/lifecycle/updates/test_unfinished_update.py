@@ -14,11 +14,10 @@ from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.locate import Location
 from talos_stacks.lifecycle.address_move.spec import pending_moves
-from talos_stacks.lifecycle.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
-from talos_stacks.lifecycle.node.early_config import MARK
+from talos_stacks.lifecycle.node.config_markers import MARK, mark_as_tried
 from talos_stacks.lifecycle.node.open_records import nodes_by_address
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.updates import catch_up as module

@@ -16,5 +16,5 @@ wording:
     '_end_without_update always plan.changes.has_changes': After "no changes", it says again that there is nothing to apply.
   talos_stacks/cli/commands/wipe.py:
     '_describe_plan always target.name.startswith("/dev/")': The same disks are listed, and a bus path that has moved is explained too.
-  talos_stacks/lifecycle/node/wipe_plan.py:
+  talos_stacks/lifecycle/node/wipe.py:
     '_choices never not observed.disks': The same error ends with an empty list of disks instead of "it has none".

@@ -3,11 +3,11 @@ equivalent:
     '_is_under_way always topology.kubeadm': Only a migration has a preflight. The condition narrows the type.
   talos_stacks/cli/deployed/kubeadm_machines.py:
     'revert_removals always state.resources is not None': A command's context reads the state with its resources. The operand narrows the type.
-  talos_stacks/lifecycle/kubeadm_removal/kube_vip.py:
+  talos_stacks/lifecycle/kubeadm_removal/run.py:
     'poll never not holders': Without holders the loop is empty and the result is None too. The shortcut saves one list of the Nodes.
   talos_stacks/lifecycle/kubeadm_removal/revert.py:
     '_find_vip_problems never migration is None': Without a migration, no machine stays. The operand narrows the type.
-  talos_stacks/lifecycle/kubeadm_removal/verify.py:
+  talos_stacks/lifecycle/kubeadm_removal/successors.py:
     'wait_until_interoperable always Unmet(*unmet, waiting_for)': The operand is an Unmet, which is always true.
 wording:
   talos_stacks/lifecycle/kubeadm_removal/openstack_ports.py:

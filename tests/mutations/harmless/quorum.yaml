@@ -12,7 +12,7 @@ equivalent:
     '_has_no_etcd always existence.exists is None': It only repeats a query that already has a certain answer.
     '_reset never state is not RemovalState.RUNNING': The boot ID is empty in every other state, so it differs too.
     '_wait_for always isinstance(state, RemovalState)': An Unmet ends both waits before this line. The condition narrows the type.
-  talos_stacks/lifecycle/rollout/slots.py:
+  talos_stacks/lifecycle/rollout/scheduler.py:
     '_has_room LtE_Lt self._holders.keys() <= group.roles.keys()': The waiting node is in the group and holds no slot, so the sets are never equal.
 wording:
   talos_stacks/lifecycle/health/quorum.py:

@@ -1,7 +1,7 @@
 equivalent:
   talos_stacks/lifecycle/snapshots/encryption.py:
     'read_at GtE_Gt position >= offset + length': One more chunk is read, of which an empty slice is kept.
-  talos_stacks/lifecycle/snapshots/origin.py:
+  talos_stacks/lifecycle/snapshots/content.py:
     'write always len(self._buffer) > _BATCH': The buffer is scanned more often, with the same overlap.
     'write Gt_GtE len(self._buffer) > _BATCH': The buffer is scanned one chunk earlier, with the same overlap.
   talos_stacks/lifecycle/snapshots/restore.py:

@@ -26,12 +26,12 @@ from talos_stacks.clients.kubernetes.rollouts import read_pending
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.workload.presets import PRESETS, find_checks
-from talos_stacks.lifecycle.health.workload.probe import WorkloadProbe
-from talos_stacks.lifecycle.health.workload.rolling_update import RollingUpdate, read_update
-from talos_stacks.lifecycle.health.workload.spec import Check, HealthChecks
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
+from talos_stacks.lifecycle.workload.baseline import RollingUpdate, read_update
+from talos_stacks.lifecycle.workload.presets import PRESETS, find_checks
+from talos_stacks.lifecycle.workload.probe import WorkloadProbe
+from talos_stacks.lifecycle.workload.spec import Check, HealthChecks
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config, providers_of
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.kubernetes.manifests import manifests

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 import pulumi
 from talos_stacks.components.rollout import effect_gate, gates
 
-from talos_stacks.lifecycle.rollout import repeated_gates
+from talos_stacks.lifecycle.rollout import outcome
 from tests.components.rollout.memory_updates import Commit, Stack
 from tests.memory_cluster.defects import Defects
 from tests.sweep.cluster import add_application, in_service
@@ -20,7 +20,7 @@ from tests.sweep.world import Effect, Trial
 _GATES_FOR_DEVICES = (
     (gates, gates.HardwareGate),
     (effect_gate, effect_gate.EffectGate),
-    (repeated_gates, repeated_gates.EffectCheck),
+    (outcome, outcome.EffectCheck),
 )
 """These are turned off, because the machines in memory lack the disks and links that the configs name."""
 _BAD = "defective"

@@ -6,7 +6,7 @@ import sys
 from dataclasses import replace
 from unittest.mock import patch
 
-from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
+from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from tests.cli.etcd_restore.project import enter_project

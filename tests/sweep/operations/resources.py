@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, Nod
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.talos_access import objects
+from talos_stacks.lifecycle.talos_access import run
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
 from talos_stacks.lifecycle.talos_upgrade import rollback
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca
@@ -210,7 +210,7 @@ def write_secrets(world):
 
 def _talos_access(world):
     memory = populate(world, 1, 1)
-    secret = objects.secret("os:reader").manifest
+    secret = run.role_secret("os:reader").manifest
     secret["metadata"]["uid"] = "1"
     memory.kubernetes.add("serviceaccounts.talos.dev")
     memory.after("apply serviceaccounts*", lambda: memory.kubernetes.add("secrets", secret), times=ALWAYS)
@@ -220,7 +220,7 @@ def _talos_access(world):
 
 
 def grant_access(world):
-    inputs, name = _talos_access(world), objects.secret("os:reader").name
+    inputs, name = _talos_access(world), run.role_secret("os:reader").name
     effects = [_exists(world.memory, resource, name) for resource in ("rolebindings", "secrets")]
     return Trial(_update(world, tokens.TALOS_ACCESS, inputs), effects)
 

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.discover.display import describe_disk, plain
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.inspection.disk_contents import data_fault, foreign_formats
+from talos_stacks.lifecycle.inspection.fit import data_fault, foreign_formats
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.disks import is_volume_of_role
 from talos_stacks.topology.node_ranges import machine_types, mapping

@@ -17,7 +17,7 @@ from talos_stacks.clients.kubernetes.config_maps import find_in_any_namespace
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
-from talos_stacks.lifecycle.health.probes import ONE_TRY
+from talos_stacks.lifecycle.health.polling import ONE_TRY
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.open_records import combine_per_node

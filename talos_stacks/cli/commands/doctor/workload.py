@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from talos_stacks.cli.commands.doctor.results import notice
 from talos_stacks.findings import Finding
-from talos_stacks.lifecycle.node.erased_disks import describe_erased_disks
+from talos_stacks.lifecycle.node.losses import describe_erased_disks
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology

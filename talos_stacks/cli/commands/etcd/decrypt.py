@@ -15,11 +15,10 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.engine.destroy.kept_secrets import read_kept_secrets
-from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
+from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.errors import MissingKeyError
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotStorage
 from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.topology import Topology

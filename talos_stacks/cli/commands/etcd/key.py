@@ -7,7 +7,7 @@ from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.terminal import print_progress, print_result
-from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.project import is_simulated
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
@@ -44,13 +44,15 @@ def run(options: argparse.Namespace) -> int:
     recipients = backup.recipients if backup else ()
     identities_text = backend.secret_config(stack).get(SNAPSHOT_IDENTITY_KEY, "")
     if options.rotate or not identities_text:
-        identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
+        identities_text = f"{settings.new_identity()}\n{identities_text}".strip()
         backend.set_secret(
             stack, SNAPSHOT_IDENTITY_KEY, identities_text
         )  # first, so that no snapshot is encrypted to a lost key
         next_step = labs.ONLY_IN_LAB if is_simulated() else f"commit {stack.path.name}"
         print_progress(f"stored {SNAPSHOT_IDENTITY_KEY} as a secret of stack {stack.name}; {next_step}")
-    recipient, *older = (keys.recipient_of(str(identity)) for identity in keys.identities(identities_text))
+    recipient, *older = (
+        settings.recipient_of(str(identity)) for identity in settings.parse_identities(identities_text)
+    )
     for index, configured in enumerate(recipients):
         if options.rotate and configured in older:
             backend.set_value(stack, f"backup.recipients[{index}]", recipient)

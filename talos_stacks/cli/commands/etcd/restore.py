@@ -26,13 +26,13 @@ from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots import restore
-from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
+from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.proof import RunningEtcd, finish_restore
+from talos_stacks.lifecycle.snapshots.restore import RunningEtcd, finish_restore
 from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
 from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
-from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements
+from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.topology import Node, Topology
 

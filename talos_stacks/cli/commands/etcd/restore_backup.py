@@ -6,12 +6,10 @@ from functools import partial
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
-from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.copy import copy_database
-from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.names import snapshot_name
+from talos_stacks.lifecycle.snapshots import settings
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget, default_storage
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError, snapshot_name
 
 
 class RestoreBackup:
@@ -27,7 +25,7 @@ class RestoreBackup:
         local = default_storage(context.topology.stack, context.stack.folder)  # the bucket may run in this cluster
         self._storages = list(dict.fromkeys([target.storage, local]))
         if identity and not self._recipients:
-            self._recipients = [str(key.to_public()) for key in keys.identities(identity)]
+            self._recipients = [str(key.to_public()) for key in settings.parse_identities(identity)]
 
     def describe(self) -> Iterator[str]:
         """Yield what `save` will do, for the confirmation."""

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.cli.errors import CliError
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
-from talos_stacks.lifecycle.snapshots import ownership
-from talos_stacks.lifecycle.snapshots.origin import ClusterIdentity, Member, fingerprints
+from talos_stacks.lifecycle.snapshots import content
+from talos_stacks.lifecycle.snapshots.content import ClusterIdentity, Member, fingerprints
 from talos_stacks.machinery import parse_configuration
 
 OPTION = "--from-other-cluster"
@@ -28,9 +28,9 @@ async def check_origin(
         )
     name = context.topology.name
     cluster = ClusterIdentity(await _cluster_cas(context, observations), _cluster_members(context, observations))
-    differences = list(ownership.differences(origin, cluster))
+    differences = list(content.differences(origin, cluster))
     if not differences:
-        return [f"the snapshot was taken from the etcd members {ownership.format_members(origin.members)}"]
+        return [f"the snapshot was taken from the etcd members {content.format_members(origin.members)}"]
     problem = f"{options.snapshot} does not prove that it belongs to the cluster {name}"
     if options.from_other_cluster:
         return [f"WARNING: {problem}", *differences]

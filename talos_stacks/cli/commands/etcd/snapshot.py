@@ -18,13 +18,15 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.lifecycle.snapshots.copy import copy_database
-from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
-from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, UnreachableError
-from talos_stacks.lifecycle.snapshots.names import snapshot_name
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
-from talos_stacks.lifecycle.updates.comparison import Requirements
+from talos_stacks.lifecycle.snapshots.storage import (
+    NoHealthyVoterError,
+    SnapshotStorage,
+    UnreachableError,
+    snapshot_name,
+)
+from talos_stacks.lifecycle.updates.differences import Requirements
 
 _ABOUT = """Save an encrypted snapshot of etcd in the place that `backup.to` names, or else in backups/STACK. It is
 encrypted with age, to the stack's own key and to `backup.recipients`.

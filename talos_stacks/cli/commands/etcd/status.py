@@ -17,8 +17,8 @@ from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
-from talos_stacks.lifecycle.health.probes import COMMAND_PROBE
-from talos_stacks.lifecycle.updates.comparison import READ_ONLY
+from talos_stacks.lifecycle.health.polling import COMMAND_PROBE
+from talos_stacks.lifecycle.updates.differences import READ_ONLY
 
 _ABOUT = """Show each etcd member's role, database size and usage, raft position, version and alarms, followed by
 any problems. If a database is much larger than its used size, run `talos-stacks etcd defragment`.

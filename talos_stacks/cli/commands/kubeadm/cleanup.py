@@ -18,8 +18,8 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.probes import COMMAND_PROBE
-from talos_stacks.lifecycle.manifests.errors import describe_rejection
+from talos_stacks.lifecycle.health.polling import COMMAND_PROBE
+from talos_stacks.lifecycle.manifests.apply import describe_rejection
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers

@@ -23,7 +23,7 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
-from talos_stacks.lifecycle.updates.comparison import Aspect, Requirements
+from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
 from talos_stacks.state.properties import TOKEN
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY

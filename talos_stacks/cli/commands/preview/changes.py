@@ -17,7 +17,7 @@ from talos_stacks.core import tokens
 from talos_stacks.engine.erasure.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file, read_erasures
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
 from talos_stacks.state import urn_type

@@ -16,7 +16,7 @@ from talos_stacks.cli.deployed.node_ports import can_reach_nodes
 from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.lifecycle.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_configs

@@ -4,8 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
-from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind, UpdateFacts, plan_rollout
 from talos_stacks.state.inputs import reboot_causes
 from talos_stacks.state.report.differences import ClusterDifference, ConfigChange
 from talos_stacks.topology.platforms import PLATFORMS

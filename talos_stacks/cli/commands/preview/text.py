@@ -12,9 +12,8 @@ from talos_stacks.cli.output.erasures import leading_erasures
 from talos_stacks.cli.output.resource_kinds import POOL, describe_kind
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.lifecycle.rollout.order import Batch
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, describe_choices
 from talos_stacks.machineconfig.impact import IMAGES, Impact
 from talos_stacks.machineconfig.value_changes import (
     ValueChange,

@@ -11,11 +11,10 @@ from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
 from talos_stacks.lifecycle.updates.found_work import with_found_work
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.planning import compare_nodes
+from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machinery import ConfigError
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.state.report.differences import ClusterDifference, Differences

@@ -9,8 +9,7 @@ from talos_stacks.clients.talos import Credentials, decode
 from talos_stacks.clients.talos.errors import WrongMachineError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.health import etcd
-from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.health.probes import COMMAND_PROBE
+from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, label
 from talos_stacks.machinery import Bundle, parse_configuration
 from talos_stacks.migration.talos import Machine
 from talos_stacks.migration.talos.run import secrets_of

@@ -16,11 +16,10 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.health import etcd_maintenance, node_status
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
-from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
+from talos_stacks.lifecycle.health.kubelet import Heartbeat, renewal_timeout
 from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
-from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
 from talos_stacks.lifecycle.kubeadm_removal.marker import has_unfinished_removal
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.survey import describe_takeovers

@@ -13,9 +13,9 @@ from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.findings import Finding
+from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.health.node_status import NodeReport
-from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
-from talos_stacks.lifecycle.health.try_mode import trial_end
+from talos_stacks.lifecycle.node.config_markers import trial_end
 from talos_stacks.lifecycle.updates.drift import NodeComparison
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig import Plan

@@ -26,8 +26,8 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
-from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.settings import storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.topology import Topology
 

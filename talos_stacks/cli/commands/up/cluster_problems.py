@@ -7,12 +7,12 @@ from talos_stacks.cli.commands.status.evaluate import rollout_blockers
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.lifecycle.health.probes import QUICK_PROBE
-from talos_stacks.lifecycle.health.workload.presets import find_checks
-from talos_stacks.lifecycle.health.workload.probe import WorkloadProbe
-from talos_stacks.lifecycle.health.workload.spec import is_skipped
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
+from talos_stacks.lifecycle.workload.presets import find_checks
+from talos_stacks.lifecycle.workload.probe import WorkloadProbe
+from talos_stacks.lifecycle.workload.spec import is_skipped
 
 
 def find_problems(stack: StackFile) -> tuple[str, ...]:

@@ -41,7 +41,7 @@ from talos_stacks.engine.flags import without_flag
 from talos_stacks.engine.provider_credentials.credentials import store_credentials
 from talos_stacks.engine.replace_targets import named_for_replacement, tolerating_deletion
 from talos_stacks.engine.saved_plans.saved_erasures import require_saved
-from talos_stacks.lifecycle.health.reconfigure import RECONFIGURE
+from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 

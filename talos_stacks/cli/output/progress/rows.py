@@ -20,7 +20,7 @@ from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, KUBELET
 from talos_stacks.core import tokens
 from talos_stacks.core.progress import EventKind, ProgressEvent
 from talos_stacks.lifecycle.health.polling import HEARTBEAT_INTERVAL
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind
 from talos_stacks.state import urn_name, urn_type
 
 CLUSTER = "cluster"

@@ -17,7 +17,7 @@ from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.private_keys import redact_keys
 from talos_stacks.core.progress import WARNING_PREFIX
-from talos_stacks.lifecycle.rollout.steps import RolloutPlan
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan
 
 if TYPE_CHECKING:
     from talos_stacks.cli.output.progress.live import LiveDisplay

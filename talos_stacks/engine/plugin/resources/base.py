@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
 from talos_stacks.core.machine_identity import Roster
-from talos_stacks.lifecycle.health.workload.spec import HealthChecks
+from talos_stacks.lifecycle.workload.spec import HealthChecks
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos import Credentials  # slow to import, and a preview does not need it

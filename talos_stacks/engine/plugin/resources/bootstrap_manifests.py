@@ -22,7 +22,7 @@ class BootstrapManifestsResource(Resource):
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Create the objects if the cluster is new."""
-        from talos_stacks.lifecycle.manifests.bootstrap import create_bootstrap_objects
+        from talos_stacks.lifecycle.manifests.run import create_bootstrap_objects
 
         manifests = BootstrapManifests.of(inputs)
         if manifests.is_new:

@@ -13,7 +13,7 @@ from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.node.spec import HOLD
 from talos_stacks.lifecycle.node_removal import spec
-from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
+from talos_stacks.lifecycle.node_removal.order import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membership
 from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
@@ -43,7 +43,7 @@ class MembershipResource(Resource):
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
         if inputs.get(spec.MACHINE_URN) is UNKNOWN:
-            from talos_stacks.lifecycle.node_removal.turn import require_turn  # slow to import
+            from talos_stacks.lifecycle.node_removal.order import require_turn  # slow to import
 
             require_turn(state)
         self._remember(inputs)

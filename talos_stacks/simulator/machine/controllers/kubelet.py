@@ -13,7 +13,7 @@ import itertools
 import time
 from dataclasses import dataclass, field
 
-from talos_stacks.lifecycle.health.desired_pods import CONFIG_FILE_VERSION, CONFIG_VERSION, SECRETS_VERSION
+from talos_stacks.lifecycle.health.static_pods import CONFIG_FILE_VERSION, CONFIG_VERSION, SECRETS_VERSION
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, pulls, releases
 from talos_stacks.simulator.machine.context import BootContext, is_synchronized

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from talos_stacks.clients.talos import https, tls
 from talos_stacks.clients.talos.kubernetes_images import tag
-from talos_stacks.lifecycle.health.desired_pods import SECRETS_VERSION
+from talos_stacks.lifecycle.health.static_pods import SECRETS_VERSION
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.child import ChildProcess

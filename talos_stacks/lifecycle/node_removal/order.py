@@ -1,0 +1,98 @@
+"""Order the removals of one update, because Pulumi starts its deletions together and in no particular order.
+
+Pulumi runs no hook before such a deletion. But it first diffs each resource that has an input from the machine, with
+that input unknown (``calculateDependentReplacements`` in pkg/resource/deploy/step_generator.go), and deletes nothing
+if a diff fails. So the Membership's diff fails unless the program holds this lock.
+"""
+
+import asyncio
+import contextlib
+import hashlib
+import tempfile
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+from filelock import BaseFileLock, FileLock, Timeout
+
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.node.etcd_member import release_and_remove
+from talos_stacks.state.properties import MACHINE
+
+ARRIVAL_SECONDS = 2.0
+"""How long a retirement waits for the others to arrive. Those of an earlier update never do."""
+_UNRANKED = (-1, 0)
+
+
+class RetirementQueue:
+    """Lets one node retire at a time: first those that are down, then the others in order. A failure stops them all."""
+
+    def __init__(self) -> None:
+        self._ranks: dict[str, tuple[int, int]] = {}
+        self._arrived: set[str] = set()
+        self._changed = asyncio.Condition()
+        self._is_busy = False
+        self._failed = ""
+
+    @contextlib.asynccontextmanager
+    async def slot(self, name: str, order: Sequence[str], is_up: Callable[[], Awaitable[bool]]) -> AsyncIterator[None]:
+        """Hold the only slot. ``order`` names all retiring nodes. Raises OperationError if another has failed."""
+        self._arrived.add(name)
+        self._ranks[name] = _UNRANKED  # holds the others back
+        try:
+            rank = self._ranks[name] = (await is_up() if len(order) > 1 else True, order.index(name))
+            async with self._changed:
+                self._changed.notify_all()
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(ARRIVAL_SECONDS):
+                        await self._changed.wait_for(lambda: self._arrived.issuperset(order))
+                await self._changed.wait_for(lambda: not self._is_busy and rank == min(self._ranks.values()))
+                if self._failed:
+                    raise OperationError(progress.consequence(f"{name} was not removed because {self._failed} failed"))
+                self._is_busy = True
+            yield
+            self._is_busy = False
+        except BaseException:
+            self._failed, self._is_busy = self._failed or name, False
+            raise
+        finally:
+            del self._ranks[name]
+            async with self._changed:
+                self._changed.notify_all()
+
+
+@contextmanager
+def machine_turn(membership: Mapping[str, Any]) -> Iterator[None]:
+    """Allow the deletion of the machine in a Membership's outputs. The permission ends with this process too."""
+    lock = _lock(membership)
+    try:
+        with suppress(Timeout):  # A preview runs beside this process.
+            lock.acquire()
+        yield
+    finally:
+        release_and_remove(lock)
+
+
+def require_turn(membership: Mapping[str, Any]) -> None:
+    """Raise OperationError unless the program allows the deletion."""
+    lock = _lock(membership)
+    try:
+        lock.acquire()
+    except Timeout:
+        return
+    release_and_remove(lock)
+    raise OperationError(
+        f"{membership['node']}: Pulumi would delete its machine before it creates the new one, and the cluster cannot"
+        " do without the node now. If the machine has delete_before_replace=True, replace only one machine per update,"
+        " and none that is held, is the only control plane or has the endpoint's address. Otherwise an input of the"
+        " machine is replaced, so give that resource delete_before_replace=False"
+        " (docs/how-to/own-machines.md#replace-a-machine)"
+    )
+
+
+def _lock(membership: Mapping[str, Any]) -> BaseFileLock:
+    key = " ".join(str(membership.get(name)) for name in ("node", "address", MACHINE))
+    name = hashlib.sha256(key.encode()).hexdigest()[:16]
+    return FileLock(Path(tempfile.gettempdir(), f"talos-stacks-{name}-turn.lock"), mode=0o666, blocking=False)

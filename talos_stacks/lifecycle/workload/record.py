@@ -1,0 +1,171 @@
+"""The annotation that lists the workloads that have to come back after a node's change."""
+
+import hashlib
+import json
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import astuple, dataclass, replace
+from functools import cached_property
+from typing import NamedTuple
+
+from talos_stacks.clients.kubernetes import Client, Node, nodes
+from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.lifecycle.node.annotations import WORKLOADS
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload.baseline import Baseline
+
+_MAX_BYTES = 24_000
+"""All annotations of a Node may have 256 KiB, and one Node can hold the records of several removed ones."""
+UNPLANNED = "other"
+"""The kind of a step that nothing reverts, such as a plain reboot."""
+EARLIER = "earlier"
+"""The kind of a step that shows only that a node may have changed. No later step counts as its revert."""
+
+
+class TakenStep(NamedTuple):
+    """A step of a rollout on one node. ``name`` is the name in the stack file, and ``node_name`` that of its Node."""
+
+    name: str
+    node_name: str
+    kind: str
+
+
+@dataclass(frozen=True)
+class RecoveryRecord:
+    """What has to come back after the change of one node.
+
+    Attributes:
+        name: The name of the changed node in the stack file.
+        node_name: The name of its Node before the change.
+        holder: The Node with the annotation. That is another one if the change deletes the Node.
+        machine: The node or its successor. None if it leaves without one.
+        settings: The settings that the change has touched in the machine config.
+        steps: The steps that the rollout has taken so far, on this node and on all others.
+        has_failed: The workloads were seen to fail, and are not only listed for a change that has begun.
+    """
+
+    name: str
+    node_name: str
+    holder: str
+    machine: NodeRef | None
+    settings: frozenset[str]
+    baselines: tuple[Baseline, ...]
+    steps: frozenset[TakenStep] = frozenset()
+    has_failed: bool = False
+
+    @property
+    def deletes_node(self) -> bool:
+        """Whether the change deletes the Node."""
+        return self.holder != self.node_name
+
+    @property
+    def key(self) -> str:
+        """The name of the annotation. A node's name can be too long for one."""
+        return f"{WORKLOADS}-{hashlib.sha256(self.name.encode()).hexdigest()[:8]}" if self.deletes_node else WORKLOADS
+
+    @property
+    def names(self) -> frozenset[str]:
+        """The changed node and its successor."""
+        return frozenset((self.name, self.machine.name if self.machine else self.name))
+
+    @property
+    def damaged_nodes(self) -> frozenset[str]:
+        """The `names`, unless the node's change has stopped because of another node."""
+        has_changed = any(step.name == self.name and step.kind != EARLIER for step in self.steps)
+        return self.names if has_changed else frozenset()
+
+    @property
+    def nodes_changed_before(self) -> frozenset[str]:
+        """The other Nodes that the same run has changed, if that run is changing this node now."""
+        return frozenset(step.node_name for step in self.steps if step.name != self.name and step.kind != EARLIER)
+
+    @cached_property
+    def text(self) -> str:
+        """The annotation's value. If the workloads do not fit, the last ones are left out."""
+        workloads, size = [], 0
+        for baseline in self.baselines:
+            entry = [*astuple(baseline.controller), baseline.ready, baseline.has_count, baseline.selector]
+            size += len(json.dumps([*entry, baseline.on_node]))
+            if size <= _MAX_BYTES:
+                workloads.append(entry)
+        steps: dict[str, dict[str, str]] = defaultdict(dict)
+        for step in sorted(self.steps):
+            steps[step.kind][step.name] = "" if step.node_name == step.name else step.node_name
+        fields = {
+            "name": self.name,
+            "node": self.node_name,
+            "machine": self.machine and [self.machine.name, self.machine.address],
+            "settings": sorted(self.settings),
+            "workloads": workloads,
+            "steps": steps,
+            "hasFailed": self.has_failed,
+            "onNode": [baseline.on_node for baseline in self.baselines[: len(workloads)]],
+        }
+        return json.dumps(fields, separators=(",", ":"))
+
+    def requires(self, controller: Reference) -> int:
+        """Return how many ready pods a workload has to have, or 0 if the record does not list it."""
+        return next((baseline.ready for baseline in self.baselines if baseline.controller == controller), 0)
+
+    def has_taken(self, name: str, kind: str) -> bool:
+        """Return whether the rollout has taken a step of this kind on a node."""
+        return any(step.name == name and step.kind == kind for step in self.steps)
+
+    def changed_among(self, node_names: Collection[str]) -> frozenset[str]:
+        """Return the nodes that the rollout has changed, and that have one of these Nodes."""
+        return frozenset(step.name for step in self.steps if step.node_name in node_names)
+
+    def including(self, earlier: "RecoveryRecord | None") -> "RecoveryRecord":
+        """Return this record with what an earlier change of the node still lacks."""
+        if earlier is None:
+            return self
+        ascending = sorted((*self.baselines, *earlier.baselines), key=lambda item: (item.ready, item.on_node))
+        highest = tuple({baseline.controller: baseline for baseline in ascending}.values())
+        settings, steps = self.settings | earlier.settings, self.steps | earlier.steps
+        has_failed = self.has_failed or earlier.has_failed
+        return replace(self, settings=settings, baselines=highest, steps=steps, has_failed=has_failed)
+
+
+def records_on(node: Node) -> Iterator[RecoveryRecord]:
+    """Yield the valid records in a Node's annotations."""
+    for key, text in node.annotations.items():
+        if key.startswith(WORKLOADS) and (record := parse_record(node.name, text)) and record.key == key:
+            yield record
+
+
+async def find_listed_workloads(client: Client) -> set[Reference]:
+    """Return the workloads in the records of all Nodes. Raises KubernetesError."""
+    records = (record for node in await nodes.nodes(client) for record in records_on(node))
+    return {baseline.controller for record in records for baseline in record.baselines}
+
+
+def parse_record(holder: str, text: str) -> RecoveryRecord | None:
+    """Return the record in an annotation of the Node ``holder``, or None if it is invalid."""
+    try:
+        fields = json.loads(text)
+        workloads = fields["workloads"]
+        on_node = fields.get("onNode") or [entry[-3] for entry in workloads]  # Without it, any pod may have been there.
+        baselines = tuple(
+            Baseline(Reference(*map(str, reference)), int(ready), bool(has_count), str(selector), on_node=int(own))
+            for (*reference, ready, has_count, selector), own in zip(workloads, on_node, strict=True)
+        )
+        machine = fields["machine"]
+        steps = fields.get("steps", {UNPLANNED: {fields["name"]: fields["node"]}})
+        return RecoveryRecord(
+            name=str(fields["name"]),
+            node_name=str(fields["node"]),
+            holder=holder,
+            machine=NodeRef(str(machine[0]), str(machine[1])) if machine else None,
+            settings=frozenset(map(str, fields["settings"])),
+            baselines=baselines,
+            steps=frozenset(_parse_steps(steps)),
+            has_failed=bool(fields.get("hasFailed")),
+        )
+    except (LookupError, ValueError, TypeError, AttributeError):
+        return None
+
+
+def _parse_steps(steps: Mapping[str, Mapping[str, str]]) -> Iterator[TakenStep]:
+    for kind, names in steps.items():
+        for name, node_name in names.items():
+            yield TakenStep(str(name), str(node_name or name), kind)
