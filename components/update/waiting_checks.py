@@ -37,7 +37,7 @@ def announce_unknown(unknown: UnknownValues, secrets: Sequence[str]) -> None:
     if plans := option_values("--save-plan", stack=stack):
         raise pulumi.RunError(
             f"--save-plan {plans[-1]}: only the update knows {names}, so it might not follow this plan; save it with"
-            f" `talos-stacks pulumi plan --stack {stack} FILE`, or update without a plan"
+            f" `talos-stacks preview --stack {stack} --plans DIR`, or update without a plan"
         )
     checks = [check for kind in unknown.paths.values() for check in _CHECKS.get(kind, ())]
     if ("endpoint",) in unknown.paths or ("network", "vip") in unknown.paths:

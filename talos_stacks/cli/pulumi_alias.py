@@ -11,9 +11,9 @@ def main() -> int:
 
 
 def _load() -> entrypoint.Command:
-    from talos_stacks.cli.commands.pulumi import run_pulumi
+    from talos_stacks.pulumi_cli import command
 
-    return lambda: run_pulumi(sys.argv[1:])
+    return lambda: command.main(sys.argv[1:])
 
 
 if __name__ == "__main__":

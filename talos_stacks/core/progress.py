@@ -11,11 +11,14 @@ activity. Operations pass the result of one of the functions below to their ``Re
 import os
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from dataclasses import replace
 from enum import Enum
-from typing import Protocol, Self, TypeAlias
-
-from talos_stacks.core.internal_variables import KEEPS_PROGRESS, RELAYS_MESSAGES
+from typing import Protocol
+from typing import Self
+from typing import TypeAlias
+from talos_stacks.core.internal_variables import KEEPS_PROGRESS
+from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 
 WARNING_PREFIX = "warning: "
 """Starts a progress line that is a warning."""
@@ -165,7 +168,7 @@ def is_ephemeral(line: str) -> bool:
     That applies to steps, waits and heartbeats. An activity stays, because it can be a decision or a result. The log
     of a command's update keeps everything.
     """
-    if os.environ.get(RELAYS_MESSAGES) or os.environ.get(KEEPS_PROGRESS):
+    if os.environ.get(RELAYS_MESSAGES):
         return False
     return ProgressEvent.parse(line).kind in _KEYWORDS
 

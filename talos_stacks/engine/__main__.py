@@ -1,4 +1,4 @@
-"""The wrapper through which other commands run Pulumi; see ``command.py``. Its ``recover`` contacts no node."""
+"""The process in which an update runs Pulumi if its stack may have a gateway. It keeps the gateway's ports open."""
 
 import sys
 

@@ -1,57 +1,51 @@
-"""The ``talos-stacks-pulumi`` command: run Pulumi, and supply whatever this machine lacks for it.
+"""Run Pulumi with any arguments, after our checks, and supply whatever this machine lacks for it.
 
 Pulumi comes from PATH or is built once. A fallback language host is added if there is no real one. The backend
-and the credentials are the user's own. All arguments go to Pulumi, except for the added commands
-``recover`` (``recovery/``), ``plan`` and ``apply`` (``saved_plans/``).
+and the credentials are the user's own.
 """
 
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-
 from talos_stacks.core.console.wrapping import write_message
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.engine.flags import (
-    RUN_PROGRAM,
-    SELECTING_FLAGS,
-    STACK_FLAGS,
-    flag_names,
-    flag_values,
-    values_in_variables,
-    working_folder,
-)
+from talos_stacks.engine.flags import RUN_PROGRAM
+from talos_stacks.engine.flags import SELECTING_FLAGS
+from talos_stacks.engine.flags import STACK_FLAGS
+from talos_stacks.engine.flags import flag_names
+from talos_stacks.engine.flags import flag_values
+from talos_stacks.engine.flags import values_in_variables
+from talos_stacks.engine.flags import working_folder
 from talos_stacks.engine.lock_holders import require_unlocked
-from talos_stacks.engine.passphrase import ask_for_passphrase, reject_new_empty_passphrase
+from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.passphrase import reject_new_empty_passphrase
 from talos_stacks.engine.recovery import recover
-from talos_stacks.engine.stack import PulumiError, PulumiStack, prepare_launch, project_folder
-from talos_stacks.engine.stack_errors import explain_other_organization, precheck_error
-from talos_stacks.engine.start_guards import is_preview, logflow_error, uses_deployed_providers
-from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool
+from talos_stacks.engine.stack import PulumiError
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack import prepare_launch
+from talos_stacks.engine.stack import project_folder
+from talos_stacks.engine.stack_errors import explain_other_organization
+from talos_stacks.engine.stack_errors import precheck_error
+from talos_stacks.engine.start_guards import is_preview
+from talos_stacks.engine.start_guards import logflow_error
+from talos_stacks.engine.start_guards import uses_deployed_providers
+from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools import ToolError
+from talos_stacks.engine.tools import ensure_tool
 from talos_stacks.engine.tools.checksums import use_project
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
-_ADDED_COMMANDS = """Commands that talos-stacks adds to those of Pulumi, which follow:
-  plan     save what the next update will do
-  apply    run exactly the update that `plan` saved
-  recover  make a stack usable again after an interrupted update
-"""
-_LOCKING_COMMANDS = (*NODE_COMMANDS, "apply", "import", "state")
+_LOCKING_COMMANDS = (*NODE_COMMANDS, "import", "state")
 _WITHOUT_PROGRAM = ("destroy", "refresh")
 """Those of ``NODE_COMMANDS`` that do not run the program, which would reject the state of a newer release."""
 
 
-def main(
-    arguments: Sequence[str],
-    recover_nodes: recover.NodeRecovery = lambda _: [],
-    wait_for_nodes: Callable[[PulumiStack], None] = lambda _: None,
-) -> int:
-    """Run Pulumi or an added command, and return its exit code. `recover` and `plan` call the two functions."""
-    if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
-        print(_ADDED_COMMANDS, flush=True)  # noqa: T201
-    if reason := logflow_error(arguments, os.environ):  # The added commands start Pulumi several times.
+def main(arguments: Sequence[str]) -> int:
+    """Run Pulumi, and return its exit code."""
+    if reason := logflow_error(arguments, os.environ):  # Our checks start Pulumi too.
         write_message(reason, sys.stderr)
         return 1
     try:
@@ -60,9 +54,7 @@ def main(
     except ToolError as error:
         write_message(str(error), sys.stderr)
         return 1
-    if arguments[:1] == ["recover"]:
-        return recover.main(executable, arguments[1:], recover_nodes)
-    return _run_checked(executable, _without_linked_environment(arguments), wait_for_nodes)
+    return _run_checked(executable, _without_linked_environment(arguments))
 
 
 def _without_linked_environment(arguments: Sequence[str]) -> Sequence[str]:
@@ -73,24 +65,14 @@ def _without_linked_environment(arguments: Sequence[str]) -> Sequence[str]:
     return [*arguments, "--no-dependencies"]
 
 
-def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Callable[[PulumiStack], None]) -> int:
+def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
     """Run Pulumi unless the stack is locked, missing or unsafe to use."""
-    on_success = None
-    needs_nodes = False
-    plan_variables: Mapping[str, str] = {}
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
             _prepare_change(PulumiStack.selected_by(executable, arguments), arguments)
         if arguments[:1] == ["stack"] and not {"-h", "--help"} & {*arguments}:
             _check_creation(executable, arguments)
-        if arguments and arguments[0] in ("plan", "apply"):
-            from talos_stacks.engine.saved_plans import plans  # slow to import
-
-            command = plans.pulumi_command(executable, arguments, wait_for_nodes)
-            arguments, on_success = command.arguments, command.on_success
-            needs_nodes = command.needs_nodes
-            plan_variables = command.environment
-        variables = {**os.environ, **plan_variables}  # with a passphrase that was just typed
+        variables = {**os.environ}  # with a passphrase that was just typed
         if uses_deployed_providers(arguments, variables) and not {"-h", "--help"} & {*arguments}:
             stack = PulumiStack.selected_by(executable, arguments)
             stack.require_safe_start(arguments, variables)
@@ -103,15 +85,11 @@ def _run_checked(executable: Path, arguments: Sequence[str], wait_for_nodes: Cal
         elsewhere = explain_other_organization(PulumiStack.selected_by(executable, arguments))
         write_message(elsewhere or reason, sys.stderr)
         return 1
-    if needs_nodes or (arguments and _needs_open_ports(arguments)):
+    if arguments and _needs_open_ports(arguments):
         from talos_stacks.engine.ports import port_access  # imports the topology models, too slow for a preview
 
-        code = port_access.run_with_open_ports(launch)
-    else:
-        code = launch.run()
-    if on_success and code == 0:
-        on_success()
-    return code
+        return port_access.run_with_open_ports(launch)
+    return launch.run()
 
 
 def _with_current_credentials(stack: PulumiStack, arguments: Sequence[str]) -> Sequence[str]:

@@ -128,7 +128,7 @@ def _run(options: argparse.Namespace) -> int:
         _start(options)
     with current_credentials(run), hints_for_lab(run.stack, options.project):
         code = execute(run, command)
-    is_recovery = re.search(r"(talos-stacks|pulumi) recover\b", " ".join(command))
+    is_recovery = re.search(r"talos-stacks recover\b", " ".join(command))
     # A failed `recover` has said itself what to do next.
     if code and not is_recovery and bringup.was_killed(run):
         print_progress(bringup.recovery_hint(run))

@@ -2,11 +2,11 @@
 
 import ast
 import re
-
 import pytest
-
 from talos_stacks.core.console.hints import STACK_COMMANDS
-from tests.advice.collection import VALUE, Text, strings_in
+from tests.advice.collection import VALUE
+from tests.advice.collection import Text
+from tests.advice.collection import strings_in
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow
@@ -18,8 +18,6 @@ NOT_ADVICE = {
     "talos_stacks/cli/deployed/replacements.py": "The message of an update in the stack's history",
     "talos_stacks/platforms/proxmox/vm_identity.py": "Every caller puts the command in backticks",
     "talos_stacks/engine/plain_hints.py": "The patterns that find a command",
-    "talos_stacks/engine/saved_plans/plans.py": "The name and the help of a parser",
-    "talos_stacks/engine/recovery/recover.py": "The name and the help of a parser",
     "talos_stacks/simulator/lab/exec.py": "The way into the lab itself",
     "talos_stacks/topology/hints.py": "A mention without its arguments",
 }

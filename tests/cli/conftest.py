@@ -73,6 +73,7 @@ cd {folder}
 [ "$1" = version ] && echo v3.274.1 && exit
 echo "$@" >> arguments
 [ -e fails ] && cat fails >&2 && exit 1
+[ "$3" = --save-plan ] && echo '{{"resourcePlans": {{}}}}' > "$4"
 {fake_report(folder)}
 cat "$1"
 """

@@ -141,8 +141,8 @@ class MemoryPulumi:
         return Path(file).read_text()
 
     def _preview(self, flags):
-        if flags[:1] == ["--save-plan"]:
-            Path(flags[1]).write_text('{"resourcePlans": {}}')
+        if "--save-plan" in flags:
+            Path(flags[flags.index("--save-plan") + 1]).write_text('{"resourcePlans": {}}')
         self.previews += 1
         return json.dumps(self.preview)
 

@@ -2,15 +2,16 @@
 
 import json
 from dataclasses import replace
-
 import pytest
 from markdown_it import MarkdownIt
-
-from talos_stacks.cli.commands.preview import all_stacks, markdown, text
+from talos_stacks.cli.commands.preview import all_stacks
+from talos_stacks.cli.commands.preview import markdown
+from talos_stacks.cli.commands.preview import text
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import fingerprint
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.cli.output.html_report import Page, html
+from talos_stacks.cli.output.html_report import Page
+from talos_stacks.cli.output.html_report import html
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.engine.erasure.erasures import Erasure
@@ -18,14 +19,18 @@ from talos_stacks.engine.saved_plans.plans import pulumi_command
 from talos_stacks.engine.stack import PulumiError
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.state.report.machines import Disk, MachineChange, ReportedVm
+from talos_stacks.state.report.machines import Disk
+from talos_stacks.state.report.machines import MachineChange
+from talos_stacks.state.report.machines import ReportedVm
 from tests.cli.many_stacks.support import write_stacks
-from tests.cli.updates import fake_updates, step
+from tests.cli.updates import fake_updates
+from tests.cli.updates import step
 from tests.docs.outputs import assert_documented
 from tests.reports import fake_report
 
 pytestmark = pytest.mark.slow
 
+SELECTIONS = [["--stack", "prod"], ["--all"]]
 CHANGES = tuple(ValueChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTHING, "") for number in range(3000))
 SUPERSEDED = step("delete", tokens.OPENSTACK_SERVER, "w-3", "s3", "w-3")["oldState"] | {"delete": True}
 SUPERSEDED_ROW = "w-3: the VM with the ID s3 is deleted, with its system disk"
@@ -52,23 +57,15 @@ def supersede(fake_pulumi):
     (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": [SUPERSEDED]}}))
 
 
-def prepare(fake_pulumi, command):
-    return pulumi_command(fake_pulumi / "pulumi", [command, "--stack", "prod", "plan-prod.json"])
-
-
-def save_plan(fake_pulumi, checkout):
-    """Run `plan`, with Pulumi's part of it."""
-    command = prepare(fake_pulumi, "plan")
-    if command.on_success:
-        (checkout / "plan-prod.json").write_text('{"resourcePlans": {}}')
-        command.on_success()
+def save_plan(run):
+    assert run("preview", "--stack", "prod", "--plans", ".")[0] == 2
 
 
 def erasures(count):
     return tuple(Erasure(f"w-{number}", f"w-{number}: the machine is reset", str(number)) for number in range(count))
 
 
-@pytest.mark.parametrize("selection", [["--stack", "prod"], ["--all"]])
+@pytest.mark.parametrize("selection", SELECTIONS)
 def test_every_format_starts_with_a_vm_that_has_no_step(selection, run, updates, fake_pulumi):
     (fake_pulumi / "preview").write_text("{}")
     supersede(fake_pulumi)
@@ -134,17 +131,16 @@ def test_users_text_neither_hides_nor_extends_the_list(markup):
 @pytest.mark.parametrize("unplannable", [[], ["renews a client certificate"]], ids=["Pulumi's plan", "steps"])
 def test_saved_plan_erases_only_what_it_lists(unplannable, run, updates, fake_pulumi, checkout):
     observe(fake_pulumi, VM, unplannable=unplannable)
-    save_plan(fake_pulumi, checkout)
+    save_plan(run)
     (saved,) = json.loads((checkout / "plan-prod.json").read_text())["talosStacksErasures"]
-    assert prepare(fake_pulumi, "apply").environment[CONFIRMED_ERASURES] == saved["key"]
-    assert run("up", "--all", "--plans", ".", "--yes")[0] == 0
-    assert updates.environments.pop()[CONFIRMED_ERASURES] == saved["key"]
+    for selection in SELECTIONS:
+        assert run("up", *selection, "--plans", ".", "--yes")[0] == 0
+        assert updates.environments.pop()[CONFIRMED_ERASURES] == saved["key"]
 
     def assert_rejected(unlisted):
-        with pytest.raises(PulumiError, match=f"does not list these erasures; nothing was applied.*\n.*{unlisted}"):
-            prepare(fake_pulumi, "apply")
-        code, _, err = run("up", "--all", "--plans", ".", "--yes")
-        assert (code, updates.environments) == (1, []) and unlisted in err
+        for selection in SELECTIONS:
+            code, _, err = run("up", *selection, "--plans", ".", "--yes")
+            assert (code, updates.environments) == (1, []) and "does not list these erasures" in err and unlisted in err
         code, _, err = run("up", "--stack", "prod", "--plan", "plan-prod.json", "--yes")
         assert (code, updates.environments) == (1, []) and unlisted in err
         code, _, err = run("up", "--stack", "prod", "--plan=plan-prod.json", "--skip-preview", "--yes")
@@ -165,7 +161,7 @@ def test_plan_flag_holds_the_update_to_the_list_and_reaches_no_preview(
     plan, options, run, updates, fake_pulumi, checkout
 ):
     observe(fake_pulumi, VM, unplannable=[])
-    save_plan(fake_pulumi, checkout)
+    save_plan(run)
     (saved,) = json.loads((checkout / "plan-prod.json").read_text())["talosStacksErasures"]
     (fake_pulumi / "arguments").unlink()
     assert run("up", "--stack", "prod", *plan, *options, "--yes")[0] == 0
@@ -174,20 +170,20 @@ def test_plan_flag_holds_the_update_to_the_list_and_reaches_no_preview(
     assert "plan-prod.json" not in (fake_pulumi / "arguments").read_text(), "`pulumi preview` has no flag --plan"
 
 
-def test_plan_of_an_earlier_release_erases_nothing(run, updates, fake_pulumi, checkout):
+@pytest.mark.parametrize("selection", SELECTIONS)
+def test_plan_of_an_earlier_release_erases_nothing(selection, run, updates, fake_pulumi, checkout):
     (checkout / "plan-prod.json").write_text('{"resourcePlans": {}}')
-    with pytest.raises(PulumiError, match="has no list of erasures"):
-        prepare(fake_pulumi, "apply")
-    assert "has no list of erasures" in run("up", "--all", "--plans", ".", "--yes")[2] and updates.options == []
+    assert "has no list of erasures" in run("up", *selection, "--plans", ".", "--yes")[2] and updates.options == []
     (fake_pulumi / "preview").write_text(json.dumps({"steps": [DELETION | {"op": "update"}]}))
-    assert prepare(fake_pulumi, "apply").environment[CONFIRMED_ERASURES] == ""
+    assert run("up", *selection, "--plans", ".", "--yes")[0] == 0
+    assert updates.environments[0][CONFIRMED_ERASURES] == ""
 
 
 @pytest.mark.parametrize("delay", ["soak", "dead lock"])
 def test_disk_that_appears_while_a_saved_plan_waits_is_not_erased(
     delay, run, updates, fake_pulumi, checkout, monkeypatch
 ):
-    save_plan(fake_pulumi, checkout)
+    save_plan(run)
     commands = "talos_stacks.cli.commands.up"
     if delay == "soak":
         monkeypatch.setattr(fingerprint, "_FRESH_MINUTES", -1)
@@ -201,19 +197,21 @@ def test_disk_that_appears_while_a_saved_plan_waits_is_not_erased(
     assert (code, len(updates.options)) == (1, 0 if delay == "soak" else 1) and "lvm:vm-121-9" in err
 
 
-@pytest.mark.parametrize("selection", [["--stack", "prod"], ["--all"]])
-def test_summary_fails_if_the_saved_plan_erases_more(selection, run, updates, fake_pulumi, checkout):
-    save_plan(fake_pulumi, checkout)
-    assert run("preview", *selection, "--plans", ".")[0] == 2
-    (fake_pulumi / "preview").write_text("{}")
-    code, out, _ = run("preview", *selection, "--plans", ".")
-    assert code == 1 and "plan-prod.json has erasures that this preview does not have" in out
+@pytest.mark.parametrize("selection", SELECTIONS)
+def test_saved_plan_lists_the_erasures_that_its_summary_shows(selection, run, updates, fake_pulumi, checkout):
+    for count in (1, 0):
+        out = run("preview", *selection, "--plans", ".")[1]
+        saved = json.loads((checkout / "plan-prod.json").read_text())["talosStacksErasures"]
+        assert len(saved) == out.count("erases:") == count
+        assert all(erasure["description"] in " ".join(out.split()) for erasure in saved)
+        (fake_pulumi / "preview").write_text("{}")
 
 
-def test_failed_preview_saves_no_plan(updates, fake_pulumi, checkout):
-    save_plan(fake_pulumi, checkout)
+@pytest.mark.parametrize("selection", SELECTIONS)
+def test_failed_preview_applies_nothing_and_saves_no_plan(selection, run, updates, fake_pulumi, checkout):
+    save_plan(run)
     (fake_pulumi / "preview").write_text(json.dumps({"diagnostics": [{"severity": "error", "message": "no answer"}]}))
-    for command in ("apply", "plan"):
-        with pytest.raises(PulumiError, match="no answer"):
-            prepare(fake_pulumi, command)
-    assert not (checkout / "plan-prod.json").exists()
+    for command in (["up", "--yes"], ["preview"]):
+        code, out, err = run(*command, *selection, "--plans", ".")
+        assert code == 1 and "no answer" in out + err
+    assert updates.options == [] and not (checkout / "plan-prod.json").exists()

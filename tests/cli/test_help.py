@@ -12,7 +12,6 @@ from tests.checkout import ROOT
 from tests.cli.parsers import walk
 from tests.docs.command_lines import commands, script_errors
 from tests.terminal import COLUMNS, layout_problems, on_terminal, plain
-from tools.docs.cli import pulumi_parsers
 
 
 def show(action):
@@ -24,7 +23,7 @@ def show(action):
 @cache
 def pages():
     """Return the parser of each command, and what its --help shows."""
-    parsers = [*walk(main.parser()), *pulumi_parsers().values()]
+    parsers = [*walk(main.parser())]
     assert len(parsers) > 65
     return {parser.prog: (parser, show(lambda parser=parser: parser.parse_args(["--help"]))) for parser in parsers}
 

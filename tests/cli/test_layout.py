@@ -49,7 +49,6 @@ from tests.state.entries import membership, resource
 from tests.terminal import layout_problems, on_terminal, plain
 from tests.topology.stacks import CLUSTER_KEY
 from tests.versions import DEFAULT
-from tools.docs.cli import pulumi_parsers
 
 pytestmark = pytest.mark.slow
 
@@ -87,9 +86,8 @@ SCENARIOS = {
         "rotate-token --yes",
         "etcd key",
         "recover",
-        "pulumi plan --stack lab plan.json",
-        "pulumi apply --stack lab plan.json",
-        "pulumi recover --stack lab",
+        "preview --plans .",
+        "up --plans . --yes",
         "destroy --stack lab --yes",
     ],
     "running": [
@@ -309,7 +307,7 @@ def test_report_of_an_import_fits_the_terminal(source, run, checkout, tmp_path, 
 def test_every_command_is_run():
     lines = [line for scenario in SCENARIOS.values() for line in scenario]
     lines += [*IN_THE_TUTORIAL, *(f"import {source}" for source in IMPORTS)]
-    commands = [parser.prog for parser in (*walk(main.parser()), *pulumi_parsers().values())]
+    commands = [parser.prog for parser in walk(main.parser())]
     assert [
         name for name in commands if not any(f"talos-stacks {line} ".startswith(f"{name} ") for line in lines)
     ] == []

@@ -3,15 +3,15 @@ import re
 import subprocess
 import sys
 from pathlib import Path
-
 import pytest
-
-from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
-from talos_stacks.cli.main import _parse_arguments, parser
+from talos_stacks.cli.command_table import COMMAND_GROUPS
+from talos_stacks.cli.command_table import COMMANDS
+from talos_stacks.cli.main import _parse_arguments
+from talos_stacks.cli.main import parser
 from tests.checkout import VERSION
-from tests.cli.support import ROOT, Run
+from tests.cli.support import ROOT
+from tests.cli.support import Run
 from tests.versions import CONTRACT
-
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_command_has_help_with_examples_and_exit_codes(name: str, run: Run) -> None:
@@ -94,13 +94,6 @@ def test_stack_without_its_option_is_corrected(typed: str, run: Run) -> None:
 def test_command_used_in_pulumis_meaning_is_corrected(typed: str, meant: str, run: Run) -> None:
     code, out, err = run(*typed.split())
     assert (code, out) == (1, "") and f"run `talos-stacks {meant}`" in err
-
-
-def test_help_of_the_pulumi_alias_lists_its_own_commands_and_pulumis() -> None:
-    result = subprocess.run(
-        [sys.executable, "-m", "talos_stacks.engine", "--help"], capture_output=True, text=True, check=True
-    )
-    assert {"plan", "apply", "recover", "refresh"} <= set(re.findall(r"^  (\w+)  ", result.stdout, re.M))
 
 
 def test_version_prints_the_installed_version(run: Run) -> None:

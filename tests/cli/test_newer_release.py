@@ -54,7 +54,6 @@ def changing_calls(fake_pulumi):
         "recover --accept-vm lab-worker-01",
         "pulumi destroy --yes",
         "pulumi refresh --yes",
-        "pulumi recover",
     ],
 )
 def test_command_rejects_the_state_of_a_newer_release(command, run, newer_state, fake_pulumi, fake_nodes):

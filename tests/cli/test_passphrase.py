@@ -31,7 +31,7 @@ DECRYPTING = [
     "etcd status",
     "reboot lab-worker-01",
     "pulumi destroy",
-    "pulumi plan --stack lab plan.json",
+    "preview --plans .",
 ]
 
 

@@ -32,10 +32,9 @@ def test_failure_of_one_stack_does_not_leave_the_others_unwatched(tmp_path: Path
     assert (code, [call for call in calls if "comment" in call]) == (1, ["comment drift.md --issue Drift of west"])
 
 
-def test_failed_plan_of_one_stack_fails_the_job(tmp_path: Path) -> None:
-    assert (
-        run_script(tmp_path, 'case "$*" in stacks) echo east west ;; *east*) exit 1 ;; esac', "plan", "--all")[0] == 1
-    )
+@pytest.mark.parametrize(("code", "expected"), [(0, 0), (1, 1), (2, 0)])
+def test_only_a_failed_preview_fails_the_plan_job(code: int, expected: int, tmp_path: Path) -> None:
+    assert run_script(tmp_path, f"exit {code}", "plan", "--all")[:2] == (expected, ["preview --all --plans ."])
 
 
 @pytest.mark.parametrize(("folder", "expected"), [("s3://bucket", 0), ("/srv/backups", 0), ("backups", 1)])
@@ -67,9 +66,9 @@ def github_job(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("github_job")
 def test_plan_run_shows_how_to_approve_and_what_changes(tmp_path: Path) -> None:
-    behavior = 'case "$1" in approval) echo 7-1-abc ;; stacks) echo east ;; preview) echo a change; exit 2 ;; esac'
+    behavior = 'case "$1" in approval) echo 7-1-abc ;; preview) echo a change; exit 2 ;; esac'
     code, calls, _ = run_script(tmp_path, behavior, "propose", "--all")
-    assert (code, [call.split()[0] for call in calls]) == (0, ["approval", "stacks", "pulumi", "preview"])
+    assert (code, [call.split()[0] for call in calls]) == (0, ["approval", "preview"])
     summary = (tmp_path / "summary").read_text()
     assert "\ngh workflow run deploy.yml --repo we/clusters --ref main -f plan=7-1-abc\n" in summary
     assert summary.startswith("a change\n") and (tmp_path / "output").read_text() == "plan=7-1-abc\n"
@@ -83,22 +82,16 @@ def test_plans_whose_erasures_exceed_the_summary_cannot_be_approved(tmp_path: Pa
     assert code == 1 and "cannot be approved" in err and not (tmp_path / "output").exists()
 
 
-def test_log_of_the_plan_job_starts_with_the_summary(tmp_path: Path) -> None:
-    behavior = 'case "$1" in stacks) echo east ;; pulumi) echo details >&2 ;; preview) echo summary >&2; exit 2 ;; esac'
-    code, calls, err = run_script(tmp_path, behavior, "plan", "--all")
-    assert (code, calls[-1], err) == (0, "preview --all --plans .", "summary\n")
-
-
 @pytest.mark.parametrize(("code", "applied"), [(0, ["up --all --plans . --yes"]), (1, [])])
 def test_only_approved_plans_are_applied(code: int, applied: list[str], tmp_path: Path) -> None:
     result = run_script(tmp_path, f'[ "$1" != approval ] || exit {code}', "approved", "a $(b)", "--all")
     assert result[:2] == (code, ["approval --fetch=a $(b)", *applied])
 
 
-@pytest.mark.parametrize("command", ["plan", "apply"])
-def test_plan_file_is_named_without_the_organization(command: str, tmp_path: Path) -> None:
-    call = run_script(tmp_path, "true", command, "acme/prod")[1][-1]
-    assert call.startswith(f"pulumi {command} --stack acme/prod ") and call.endswith("plan-prod.json")
+@pytest.mark.parametrize(("job", "command"), [("plan", "preview"), ("apply", "up")])
+def test_one_stack_of_an_organization_gets_a_plan(job: str, command: str, tmp_path: Path) -> None:
+    (call,) = run_script(tmp_path, "true", job, "acme/prod")[1]
+    assert call.startswith(f"{command} --stack acme/prod --plans .")
 
 
 def test_named_stack_of_an_organization_gets_its_snapshot(tmp_path: Path) -> None:

@@ -30,7 +30,7 @@ from tests.state.replacement import entry
 
 pytestmark = pytest.mark.slow
 
-PLAN = ["pulumi", "plan", "--stack", "small", "plan-small.json"]
+PLAN = ["preview", "--stack", "small", "--plans", "."]
 ENDS = {
     "stopped": {},
     "unchecked": {"id": "last", "unchecked": ["small-worker"]},
@@ -79,22 +79,22 @@ def cloud(checkout, fake_pulumi, tmp_path, monkeypatch):
 )
 def test_plan_opens_the_ports_if_an_update_may_have_left_work_on_the_nodes(end, seen, cloud, run):
     cloud.finished.update(ENDS[end])
-    assert run(*PLAN)[0] == 0
-    assert cloud.seen == seen and "resourcePlans" in Path(PLAN[-1]).read_text()
+    assert run(*PLAN)[0] == 2
+    assert cloud.seen == seen and "resourcePlans" in Path("plan-small.json").read_text()
 
 
 def test_plan_for_a_silent_node_is_compared_with_a_new_preview_before_the_update(cloud, run):
     cloud.pulumi.report = ProgramReport(found=FoundWork(unchecked=["small-worker"]))
-    assert "left on small-worker; saving the preview's steps" in run(*PLAN)[2]
-    cloud.pulumi.preview["steps"].append(step("update", tokens.RELEASE, "small-worker"))
-    code, _, err = run("pulumi", "apply", *PLAN[2:])
+    assert "left on small-worker, so plan-small.json lists the preview's steps" in run(*PLAN)[1]
+    cloud.pulumi.preview["steps"].append(step("update", "own:index:Record", "mail"))
+    code, _, err = run("up", *PLAN[1:], "--yes")
     assert code == 1 and "nothing was applied" in err and cloud.seen[-1] == ALL_PORTS
 
 
-@pytest.mark.parametrize(("options", "ports"), [([], set()), (["--plans", "."], ALL_PORTS)])
+@pytest.mark.parametrize(("options", "ports"), [([], [set()]), (["--plans", "."], [ALL_PORTS] * 3)])
 def test_preview_of_a_pull_request_opens_no_port_but_that_of_a_plan_does(options, ports, cloud, run):
     assert run("preview", "--output", "markdown", *options)[0] == 2
-    assert cloud.seen == [ports]
+    assert cloud.seen == ports
 
 
 @pytest.mark.parametrize(("end", "seen"), [("stopped", [ALL_PORTS] * 3), ("finished", [ALL_PORTS] * 2)])
@@ -110,10 +110,9 @@ def test_up_asks_the_nodes_before_its_question(end, seen, cloud, run, monkeypatc
     assert cloud.seen == seen
 
 
-@pytest.mark.parametrize("command", [PLAN, ["preview", "--plans", "."]])
-def test_plan_warns_of_a_lock(command, cloud, run, monkeypatch):
+def test_plan_warns_of_a_lock(cloud, run, monkeypatch):
     monkeypatch.setattr(lock_holders, "current_holders", lambda *_, **__: [LockHolder("runner", 1, "ci@runner")])
-    code, out, err = run(*command)
+    code, out, err = run(*PLAN)
     assert code != 1 and "warning: small is locked (ci@runner)" in out + err
 
 

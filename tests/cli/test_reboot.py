@@ -7,18 +7,17 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from unittest.mock import AsyncMock
-
 import pytest
-
-from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.pulumi import run_pulumi
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_lock import hold_stack_lock
 from talos_stacks.engine.statefiles import lock_folder
 from talos_stacks.lifecycle.node import losses
-from talos_stacks.lifecycle.node.annotations import CORDON, SOAK
+from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.rollout import plan as steps
 from talos_stacks.lifecycle.rollout import soak
 from talos_stacks.state import StateIndex
@@ -131,12 +130,11 @@ def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(run
         assert lock_files() == ["lock.json"] and "talos-stacks recover" in err
 
 
-@pytest.mark.parametrize("is_alias", [False, True])
-def test_recover_removes_our_cordon(run, memory, monkeypatch, capsys, is_alias):
+def test_recover_removes_our_cordon(run, memory, monkeypatch):
     monkeypatch.setattr("os.environ", dict(os.environ))
     monkeypatch.setattr("talos_stacks.engine.recovery.recover.recover", lambda *_, **__: [])
     memory.kubernetes.cordon("w1", CORDON)
-    code, out, err = (run_pulumi(["recover", "--stack", "demo"]), *capsys.readouterr()) if is_alias else run("recover")
+    code, out, err = run("recover")
     assert code == 0 and "w1: removed the cordon" in out, err
     assert memory.kubernetes.cordoned == []
 

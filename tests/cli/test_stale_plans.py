@@ -4,22 +4,26 @@ import json
 import re
 from pathlib import Path
 from unittest.mock import Mock
-
 import pytest
-
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine import command as wrapper
 from talos_stacks.engine.saved_plans.plans import pulumi_command
 from talos_stacks.state.secrets import SIGNATURE_KEY
 from tests.cli.many_stacks.support import write_stacks
-from tests.cli.updates import fake_updates, step
+from tests.cli.updates import fake_updates
+from tests.cli.updates import step
 from tests.reports import fake_report
 
 pytestmark = pytest.mark.slow
 
 PLAN = Path("plan-prod.json")
-UP_COMMANDS = [("up", "--all", "--plans", "."), ("up", "--stack", "prod", "--plan", PLAN.name)]
+SAVE = ("preview", "--stack", "prod", "--plans", ".")
+UP_COMMANDS = [
+    ("up", "--all", "--plans", "."),
+    ("up", "--stack", "prod", "--plans", "."),
+    ("up", "--stack", "prod", "--plan", PLAN.name),
+]
 BEGUN = {"id": "first-update", "leaving": []}
 RESOURCES = [
     step("same", tokens.MACHINE_SECRETS, "secrets", begunUpdate=BEGUN)["oldState"],
@@ -29,7 +33,7 @@ RESOURCES = [
 
 
 @pytest.fixture
-def updates(checkout, fake_pulumi, monkeypatch):
+def updates(checkout, fake_pulumi, run, monkeypatch):
     """A project with a fresh plan. Its file `state` is what Pulumi exports."""
     write_stacks(checkout, prod=[])
     outputs = {
@@ -41,11 +45,11 @@ def updates(checkout, fake_pulumi, monkeypatch):
         (fake_pulumi / name).write_text(json.dumps(output))
     Path("state").symlink_to(fake_pulumi / "stack")
     fake_report(fake_pulumi)
-    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.wait_for_unfinished_nodes", lambda _: None)
-    command = pulumi_command(fake_pulumi / "pulumi", ["plan", "--stack", "prod", PLAN.name])
-    PLAN.write_text('{"resourcePlans": {}}')
-    command.on_success()
-    return fake_updates(monkeypatch)
+    for module in ("deployed.unfinished", "commands.up.planning"):
+        monkeypatch.setattr(f"talos_stacks.cli.{module}.wait_for_unfinished_nodes", lambda _: None)
+    updates = fake_updates(monkeypatch)
+    assert run(*SAVE)[0] == 2
+    return updates
 
 
 def edit(name, old, new):
@@ -74,9 +78,8 @@ def test_stale_plan_is_rejected_before_any_preview(change, reason, run, updates,
     for command in UP_COMMANDS:
         code, _, err = run(*command, "--yes")
         assert code == 1 and f"{PLAN} is stale: {reason}" in err
-    for arguments in (["apply", PLAN.name], ["up", "--plan", PLAN.name]):
-        assert wrapper.main([*arguments, "--stack", "prod"]) == 1
-        assert reason in capsys.readouterr().err
+    assert wrapper.main(["up", "--plan", PLAN.name, "--stack", "prod"]) == 1
+    assert reason in capsys.readouterr().err
     assert updates.options == []
     assert not re.search("^(preview|refresh|up) ", (fake_pulumi / "arguments").read_text(), re.M)
 
@@ -113,9 +116,10 @@ def test_plan_is_not_called_used_if_its_update_has_not_begun(command, run, updat
     assert code == 0 and "#resume-an-update" not in out
 
 
-def test_all_stacks_are_held_to_the_steps_that_their_plans_list(run, updates, fake_pulumi):
+@pytest.mark.parametrize("command", UP_COMMANDS)
+def test_update_is_held_to_the_steps_that_its_plan_lists(command, run, updates, fake_pulumi):
     fake_report(fake_pulumi, unplannable=["rotates secrets"])
-    pulumi_command(fake_pulumi / "pulumi", ["plan", "--stack", "prod", PLAN.name])
+    run(*SAVE)
     edit(fake_pulumi / "preview", "dns", "mail")
-    code, _, err = run(*UP_COMMANDS[0], "--yes")
+    code, _, err = run(*command, "--yes")
     assert (code, updates.options) == (1, []) and "Record::mail" in err

@@ -7,6 +7,7 @@ import pytest
 from talos_stacks.cli.commands.new.files import project_files, release_lock
 from talos_stacks.cli.commands.update.managed_files import plan_managed_files
 from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes
+from talos_stacks.project import DATA
 
 pytestmark = pytest.mark.slow
 
@@ -61,3 +62,14 @@ def test_copy_with_a_conflict_is_kept_and_reported(tmp_path):
     assert f"{COPY} is your copy of {APPLY}; make the same changes to it" in changes.notes
     (finding,) = find_missing_fixes(tmp_path, changes.files)
     assert str(finding).startswith(f"{COPY}: may not pass a cancellation on")
+
+
+@pytest.mark.parametrize("command", ['"$bin/talos-stacks" pulumi plan', '"$bin/talos-stacks-pulumi" apply'])
+def test_edited_script_that_runs_a_removed_command_is_reported(command, tmp_path):
+    script = tmp_path / "pipelines/run"
+    script.parent.mkdir()
+    script.write_text((DATA / "pipelines/run").read_text())
+    assert list(find_missing_fixes(tmp_path, [])) == []
+    script.write_text(f"{script.read_text()}{command} --stack prod plan.json\n")
+    (finding,) = find_missing_fixes(tmp_path, [])
+    assert "`preview --plans` and `up --plans`" in str(finding)

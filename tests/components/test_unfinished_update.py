@@ -269,7 +269,7 @@ async def test_plan_is_saved_for_a_silent_node_but_not_behind_closed_ports(behin
     monkeypatch.setenv("PULUMI_OPTION_SAVE_PLAN", "plan.json")
     behind_gateway.nodes[WORKER].power_off()
     state = replace(STATE, begun=BegunUpdate(OPEN_TARGETS, is_unfinished))
-    with pytest.raises(pulumi.RunError, match=r"--save-plan plan\.json: .*talos-stacks pulumi plan --stack prod"):
+    with pytest.raises(pulumi.RunError, match=r"--save-plan plan\.json: .*talos-stacks preview --stack prod --plans"):
         await with_unfinished_work(state, TOPOLOGY)
     monkeypatch.setenv(OPEN_PORTS, "prod")
     await with_unfinished_work(state, TOPOLOGY)

@@ -1,12 +1,12 @@
 """Progress events survive their way through Pulumi as text."""
 
 from types import SimpleNamespace
-
 import pytest
-
 from talos_stacks.core import progress
-from talos_stacks.core.internal_variables import KEEPS_PROGRESS, RELAYS_MESSAGES
-from talos_stacks.core.progress import EventKind, ProgressEvent
+from talos_stacks.core.internal_variables import KEEPS_PROGRESS
+from talos_stacks.core.internal_variables import RELAYS_MESSAGES
+from talos_stacks.core.progress import EventKind
+from talos_stacks.core.progress import ProgressEvent
 
 NODES = [("w1", ""), ("w-1.example.net", "10.0.0.1"), ("w1", "fd00::1"), ("note", "10.0.0.1")]
 DETAILS = ["etcd", "2 pods: a/b (c); next: d", "a revert after 60 s", "two\nlines", "the warning: x"]
@@ -39,11 +39,10 @@ def test_wait_and_its_heartbeat_are_readable_and_describe_one_activity() -> None
 
 
 @pytest.mark.parametrize("kind", EventKind)
-@pytest.mark.parametrize("variable", [KEEPS_PROGRESS, RELAYS_MESSAGES])
-def test_only_steps_and_waits_are_ephemeral_and_none_in_a_commands_log(kind, variable, monkeypatch) -> None:
+def test_only_steps_and_waits_are_ephemeral_and_none_in_a_commands_log(kind, monkeypatch) -> None:
     line = ProgressEvent(kind, "etcd", "w1", "10.0.0.1").format()
     assert progress.is_ephemeral(line) is (kind in (EventKind.STEP, EventKind.WAIT, EventKind.HEARTBEAT))
-    monkeypatch.setenv(variable, "yes")
+    monkeypatch.setenv(RELAYS_MESSAGES, "yes")
     assert not progress.is_ephemeral(line)
 
 

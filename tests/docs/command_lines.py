@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 
 from talos_stacks.cli import main
 from talos_stacks.simulator import cli as lab
-from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets, pulumi_parsers
+from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
 
 TARGETS = make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES)
 _SUBSTITUTION = re.compile(r"[$<]\(([^()]*)\)")
@@ -54,8 +54,6 @@ def script_errors(script: str) -> Iterator[str]:
         error = ""
         if program in parsers():
             error = parse_error(parsers()[program], arguments)
-        elif program == "talos-stacks-pulumi" and arguments[0] in pulumi_parsers():
-            error = parse_error(pulumi_parsers()[arguments[0]], arguments[1:])
         elif program == "make" and (targets := unknown_targets(arguments)):
             error = f"no target {targets}"
         if error:

@@ -77,7 +77,6 @@ def test_readme_starts_with_the_lab_and_the_tests():
         'eval "$(talos-stacks completion sh)"',
         "talos-stacks-lab run demo -- talos-stacks state",
         "talos-stacks-lab power demo cp-1 \\\n  reboot",
-        "talos-stacks-pulumi plan plan.json",
         "LAB_SPEED=1 make rehears STACK=demo",
     ],
 )

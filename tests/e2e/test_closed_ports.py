@@ -59,10 +59,10 @@ def test_plan_undoes_an_upgrade_that_was_canceled_in_a_reboot(rehearsal):
             assert update.wait(180) == 130, up_log(lab).read_text()
         upgraded = lab.machines_with("reboot", since)
         since = set_talos_version(lab, TALOS)
-        assert "cannot be queried" not in lab.wrapped_pulumi("plan", "--stack", "lab", plan)
+        assert "cannot be queried" not in lab.save_plan()
         opened = len(lab.journal("port-opened"))
-        assert "has not opened the gateway's ports" in lab.pulumi("preview", "--save-plan", f"{plan}.plain", fails=True)
+        assert "has not opened the gateway's ports" in lab.pulumi("preview", "--save-plan", plan, fails=True)
         assert len(lab.journal("port-opened")) == opened
-        lab.wrapped_pulumi("apply", "--stack", "lab", plan)
+        lab.apply_plan()
         assert lab.machines_with("reboot", since) == upgraded
         assert lab.steps() == {} and open_ports(lab) == set() and lab.journal("violation") == []

@@ -37,12 +37,12 @@ def test_replaced_token_serves_the_drift_job_a_saved_plan_and_a_destroy(tmp_path
         assert "the platform rejects proxmoxApiToken" in failed, failed
         revoke(lab, "lab@pve!talos")
 
-        token, before, plan = set_token(lab, "lab@pve!second"), lab.state(), str(tmp_path / "plan.json")
+        token, before = set_token(lab, "lab@pve!second"), lab.state()
         drift = lab.cli_result("preview", "--refresh")
         assert drift.returncode == 2 and "current credential" in drift.stdout, drift
-        assert "outdated credential" in lab.wrapped_pulumi("plan", "--stack", "mine", plan)
+        assert "outdated credential" in lab.save_plan()
         assert lab.state() == before
-        assert_documented("credential-stored", lab.wrapped_pulumi("apply", "--stack", "mine", plan))
+        assert_documented("credential-stored", lab.apply_plan())
         assert token not in json.dumps(lab.state())
 
         revoke(lab, "lab@pve!second")

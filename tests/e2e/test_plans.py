@@ -145,7 +145,7 @@ def test_manual_reset_needs_a_confirmation_and_the_reset_command_does_not(lab):
 def test_saved_plan_erases_a_node_only_if_it_lists_that(lab):
     lab.node(WORKER)["retire"] = True
     lab.write()
-    assert f"The update of lab erases:\n   {WORKER} (" in pipeline(lab, "plan")
+    assert f"This update erases:\n   {WORKER} (" in pipeline(lab, "plan")
     file = lab.project / "plan-lab.json"
     saved, since = file.read_text(), len(lab.journal())
     assert "resourcePlans" in json.loads(saved)

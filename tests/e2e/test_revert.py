@@ -1,18 +1,20 @@
 """After a failed or killed update, the earlier files restore the earlier cluster."""
 
 import json
-import sys
 from collections.abc import Iterator
-
 import pytest
-
 from talos_stacks.simulator import control
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.docs.outputs import assert_documented
-from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
+from tests.e2e.support.killing import Progress
+from tests.e2e.support.killing import kill_and_recover
+from tests.e2e.support.killing import kill_when
+from tests.e2e.support.killing import recover
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import read_machines
-from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
+from tests.versions import NEXT_KUBERNETES_PATCH
+from tests.versions import NEXT_TALOS_PATCH
+import sys
 
 pytestmark = pytest.mark.stack
 
@@ -146,12 +148,12 @@ def test_killed_rename_is_undone(lab: Rehearsal, is_recorded: bool) -> None:
 
 @pytest.mark.exhaustive
 def test_saved_plan_undoes_a_killed_update(lab: Rehearsal) -> None:
-    files, plan = snapshot(lab), str(lab.run.folder / "plan.json")
+    files = snapshot(lab)
     lab.patch(PATCH, REBOOTS)
     kill_and_recover(lab, "running")
     revert(lab, files)
-    for command in ("plan", "apply"):
-        lab.command(sys.executable, "-m", "talos_stacks.engine", command, "--stack", lab.stack, plan)
+    lab.save_plan()
+    lab.apply_plan()
     assert_matches_files(lab)
 
 

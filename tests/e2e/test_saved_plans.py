@@ -29,10 +29,11 @@ def start(tmp_path):
         lab.down()
 
 
-def plan_and_apply(lab, stack=None):
-    for command in ("plan", "apply"):
-        lab.wrapped_pulumi(command, "--stack", stack or lab.stack, str(lab.project / "plan.json"))
-    assert "resourcePlans" in json.loads((lab.project / "plan.json").read_text()), "this must be Pulumi's own plan"
+def plan_and_apply(lab, stack=""):
+    lab.save_plan(stack)
+    lab.apply_plan(stack)
+    plan = json.loads((lab.run.folder / f"plan-{stack or lab.stack}.json").read_text())
+    assert "resourcePlans" in plan, "this must be Pulumi's own plan"
 
 
 @pytest.mark.parametrize("kind", ["bare-metal", "openstack", "proxmox", "scaleway"])

@@ -42,11 +42,10 @@ def test_upgrade_takes_three_windows(rehearsal: Rehearsal) -> None:
     assert "ignores the time limit" in lab.command("env", f"{STOP_AFTER}=0s", "pulumi", *UP)
     lab.patch("all/70-test.yaml", node_label("window", "sunday"))
     start = set_talos_version(lab, NEXT_TALOS_PATCH)
-    plan = str(lab.project.parent / "plan.json")
-    lab.wrapped_pulumi("plan", "--stack", "lab", plan)
+    lab.save_plan()
 
     with day_passes_at(lab, "reboot"):
-        output = stopped_command(lab, "--plan", plan)
+        output = stopped_command(lab, "--plans", str(lab.run.folder))
     (first,) = lab.machines_with("reboot", start)
     assert labeled(lab) == [first]
     assert lab.call(node_leftovers, lab.kubeconfig()) == {name: [] for name in NODES}

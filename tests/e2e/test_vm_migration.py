@@ -1,12 +1,10 @@
 """Migrations of VMs between Proxmox VE hosts, with Pulumi and the commands."""
 
-import sys
-
 import pytest
 import yaml
-
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.e2e.support.small import small_cluster
+import sys
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -47,8 +45,7 @@ def test_vms_migrate_as_the_preview_says_and_only_when_asked(rehearsal, tmp_path
         urn = next(resource["urn"] for resource in lab.state() if resource["urn"].endswith(f"VmLegacy::{WORKER}"))
         lab.cli("up", "--yes", "--migrate", WORKER, "--target", urn)
         assert hosts(lab) == {CONTROL_PLANE: "pve2", WORKER: "pve2"}
-        plan = str(lab.run.folder / "plan.json")
-        for command in ("plan", "apply"):
-            lab.command(sys.executable, "-m", "talos_stacks.engine", command, "--stack", lab.stack, plan)
+        lab.save_plan()
+        lab.apply_plan()
         assert hosts(lab) == {CONTROL_PLANE: "pve3", WORKER: "pve2"}
         assert lab.steps() == {} and lab.journal("violation") == []

@@ -90,7 +90,7 @@ def test_lock_of_a_killed_command_is_removed_only_outside_ci(fake_backend, comma
         assert fake_backend.locks == []
 
 
-@pytest.mark.parametrize("command", ["up", "update", "destroy", "refresh", "apply", "import", "state"])
+@pytest.mark.parametrize("command", ["up", "update", "destroy", "refresh", "import", "state"])
 def test_wrapper_starts_no_pulumi_in_a_locked_stack(fake_backend, command, monkeypatch, capsys):
     monkeypatch.setattr(wrapper, "ensure_tool", lambda *_: fake_backend.stack.executable)
     monkeypatch.setattr(wrapper, "prepare_launch", Mock(side_effect=AssertionError))

@@ -44,7 +44,7 @@ def deploy(monkeypatch, package, parent=tokens.CLUSTER, **inputs):
 )
 def test_logflow_is_rejected_in_every_spelling_and_on_every_path(flags, value, started, monkeypatch, capsys):
     monkeypatch.setenv("PULUMI_OPTION_LOGFLOW", value)
-    for name in ("up", "plan", "apply", "recover"):
+    for name in ("up", "preview"):
         assert command.main([name, *flags]) == 1
         assert "private keys in plaintext" in capsys.readouterr().err
     with pytest.raises(PulumiError, match="private keys in plaintext"):

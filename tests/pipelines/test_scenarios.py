@@ -122,7 +122,6 @@ def test_nothing_is_applied_if_the_default_branch_cannot_be_checked(service, clo
     ("job", "command"),
     [
         ("preview", "preview"),
-        ("plan", "pulumi"),
         ("plan", "preview"),
         ("apply", "up"),
         ("drift", "preview"),

@@ -89,7 +89,6 @@ def test_invalid_request_starts_nothing(line, error, project, capsys):
         ("pulumi up", True),
         ("pulumi up --message recover", True),
         ("talos-stacks recover", False),
-        ("talos-stacks pulumi recover", False),
     ],
 )
 def test_recovery_is_suggested_unless_it_has_just_failed(command, is_suggested, project, monkeypatch, capsys):

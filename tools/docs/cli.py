@@ -2,30 +2,26 @@
 
 import argparse
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
+from collections.abc import Iterator
 from pathlib import Path
-
 from talos_stacks.cli import main
-from talos_stacks.cli.command_table import COMMAND_GROUPS, GROUP_PAGES
+from talos_stacks.cli.command_table import COMMAND_GROUPS
+from talos_stacks.cli.command_table import GROUP_PAGES
 from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.saved_plans import plans
 from talos_stacks.engine.tools import PULUMI
 from tools import ROOT
-from tools.docs.formatting import link_to, sentence, table
-from tools.docs.help_text import help_blocks, subcommands
+from tools.docs.formatting import link_to
+from tools.docs.formatting import sentence
+from tools.docs.formatting import table
+from tools.docs.help_text import help_blocks
+from tools.docs.help_text import subcommands
 
 PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/commands/new/project/Makefile", ROOT / "stacks.mk")
 CHECKOUT_MAKEFILE = ROOT / "Makefile"
 _OVERVIEW = Path(__file__).with_name("cli.md.template")
 _SEE_OVERVIEW = "[Commands](cli.md) describes the common options and exit codes."
-
-
-def pulumi_parsers() -> dict[str, argparse.ArgumentParser]:
-    """Return the parsers of the commands that ``talos-stacks pulumi`` adds to Pulumi's."""
-    parsers = {"plan": plans.parser("plan"), "apply": plans.parser("apply"), "recover": recover.parser(None)}
-    for name, parser in parsers.items():
-        parser.prog = f"talos-stacks pulumi {name}"
-    return parsers
 
 
 def make_targets(*makefiles: Path) -> dict[str, str]:
@@ -53,9 +49,6 @@ def group_blocks(group: str) -> Iterator[str]:
     yield _SEE_OVERVIEW
     for name in COMMAND_GROUPS[group]:
         yield from _command_blocks(commands[name][1], level=2)
-        if name == "pulumi":
-            for added in ("plan", "apply"):
-                yield from _command_blocks(pulumi_parsers()[added], level=3)
 
 
 def _command_blocks(

@@ -1,14 +1,11 @@
 """`talos-stacks pulumi`: run the Pulumi that talos-stacks uses."""
 
 import argparse
-from collections.abc import Sequence
-from contextlib import suppress
-
-from talos_stacks.cli.commands.recover.cordons import uncordon
-from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.options import Parsers
+from talos_stacks.cli.options import add_command
 from talos_stacks.cli.project.environment import restore_environment
-from talos_stacks.core.organization import StackName, use_organization
+from talos_stacks.core.organization import StackName
+from talos_stacks.core.organization import use_organization
 from talos_stacks.engine import command
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.project import find_project
@@ -18,8 +15,7 @@ _ABOUT = """Run Pulumi with your own backend and credentials, even if it is not 
 talos-stacks has no command for, such as logging in to a backend or setting a secret. For Pulumi's own help, run
 `talos-stacks pulumi help`.
 
-All arguments go to Pulumi, which also selects the stack. Two commands are added for pipelines: `plan` saves a
-reviewed preview, and `apply` runs only that plan."""
+All arguments go to Pulumi, which also selects the stack."""
 _EPILOG = """examples:
   talos-stacks pulumi login --local
   talos-stacks pulumi config set --secret proxmoxApiToken --stack prod
@@ -45,20 +41,4 @@ def run(options: argparse.Namespace) -> int:
     """Replace this process with Pulumi, or return an exit code."""
     restore_environment(find_project())
     restore_manual(find_project())
-    return run_pulumi(options.words[1:] if options.words[:1] == ["--"] else options.words)
-
-
-def run_pulumi(arguments: Sequence[str]) -> int:
-    """Run Pulumi or an added command. Its `recover` uncordons nodes like `talos-stacks recover`."""
-    return command.main(arguments, uncordon, _wait_for_nodes)
-
-
-def _wait_for_nodes(target: PulumiStack) -> None:
-    """Wait as `up` does before its preview, so that a plan is made from the nodes that the update will find."""
-    from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes  # these are slow to import
-    from talos_stacks.cli.project.stackfile import read
-    from talos_stacks.topology.stackfile import StackFileError
-
-    organization = StackName.parse(target.name).organization
-    with use_organization(organization), suppress(CliError, StackFileError):  # The preview reports these.
-        wait_for_unfinished_nodes(read(target.short_name, find_project()))
+    return command.main(options.words[1:] if options.words[:1] == ["--"] else options.words)

@@ -1,55 +1,43 @@
-"""The ``recover`` command: make a stack usable again after an interrupted update."""
+"""Make a stack usable again after an interrupted update."""
 
-import argparse
-import os
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
+from collections.abc import Sequence
 from contextlib import suppress
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
-
+from typing import TYPE_CHECKING
+from typing import Any
 from talos_stacks.core import tokens
 from talos_stacks.core.console.help_page import HelpParser
 from talos_stacks.core.console.wrapping import write_message
-from talos_stacks.engine.lock_holders import (
-    LockHolder,
-    blocking_holders,
-    current_holders,
-    holders_in_files,
-    require_dead_holders,
-)
+from talos_stacks.engine.lock_holders import LockHolder
+from talos_stacks.engine.lock_holders import blocking_holders
+from talos_stacks.engine.lock_holders import current_holders
+from talos_stacks.engine.lock_holders import holders_in_files
+from talos_stacks.engine.lock_holders import require_dead_holders
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.recovery.orphans import OrphanError
 from talos_stacks.engine.recovery.pending_operations import can_leave_orphan as can_leave_orphan  # a released name
-from talos_stacks.engine.recovery.pending_operations import clean_up, has_orphans, require_access_to_orphans
+from talos_stacks.engine.recovery.pending_operations import clean_up
+from talos_stacks.engine.recovery.pending_operations import has_orphans
+from talos_stacks.engine.recovery.pending_operations import require_access_to_orphans
 from talos_stacks.engine.recovery.pending_operations import clean_up_operation as clean_up_operation
-from talos_stacks.engine.stack import PulumiError, PulumiStack, combined_output, project_name
-from talos_stacks.engine.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
+from talos_stacks.engine.stack import PulumiError
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack import combined_output
+from talos_stacks.engine.stack import project_name
+from talos_stacks.engine.stack_errors import CORRUPT_STATE
+from talos_stacks.engine.stack_errors import LOCKED
+from talos_stacks.engine.stack_errors import NO_STACK
+from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.engine.state_copy import save_copy
-from talos_stacks.engine.statefiles import SCHEME, StateFiles
+from talos_stacks.engine.statefiles import SCHEME
+from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers
 
 if TYPE_CHECKING:
     from talos_stacks.engine.recovery.state_backups import StateBackup
-
-ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
-not store in the state, and removes the update's lock. It stops if the update may still be running, and fails if
-such a VM cannot be deleted.
-
-The command also clears pending operations, and closes gateway ports that were left open. No resource is dropped from
-the state. In CI, removing a lock always needs --force. At the end, it uncordons the healthy nodes that an
-interrupted update or command left cordoned.
-
-If a replacement has left outdated or duplicate entries, the command copies the state to .engine/states/ and then
-repairs them. It also stores the stack's current credentials in the state, which plain Pulumi needs for a
-refresh or a destroy.
-
-If the state is corrupt or missing, the command lists the backups that Pulumi kept, and --restore restores one of
-them."""
-NodeRecovery = Callable[[PulumiStack], list[str]]
-"""Cleans up on the nodes of a stack, and returns one line per action."""
 
 
 def recover(stack: PulumiStack, force: bool, restore: str = "", *, may_leave_orphans: bool = False) -> list[str]:
@@ -274,51 +262,6 @@ def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str
     for path in partial:
         path.unlink(missing_ok=True)
     return [f"removed a partially written file: {path}" for path in partial]
-
-
-def parser(default_stack: str | None) -> argparse.ArgumentParser:
-    """Build the argument parser. Without a default, --stack is required."""
-    command = HelpParser(
-        prog="talos-stacks pulumi recover",
-        description=ABOUT,
-        epilog="examples:\n  talos-stacks pulumi recover --stack prod",
-        manual="docs/reference/cli-deploy.md#talos-stacks-recover",
-    )
-    command.add_argument(
-        "--stack",
-        default=default_stack,
-        required=default_stack is None,
-        help="the stack to recover (default: $PULUMI_STACK)",
-    )
-    add_options(command)
-    return command
-
-
-def add_options(command: argparse.ArgumentParser) -> None:
-    """Add --force, --leave-orphans and --restore."""
-    command.add_argument(
-        "--force", action="store_true", help="assume that a lock holder is dead if this host cannot check"
-    )
-    command.add_argument(
-        "--leave-orphans",
-        action="store_true",
-        help="continue if what the update was creating cannot be deleted, although it may then stay on the platform",
-    )
-    command.add_argument(
-        "--restore",
-        default="",
-        metavar="TIME",
-        help="restore the backup with this timestamp; `yes` restores the newest if the state is unreadable",
-    )
-
-
-def main(executable: Path, arguments: Sequence[str], recover_nodes: NodeRecovery = lambda _: []) -> int:
-    """Run ``talos-stacks-pulumi recover`` and return its exit code."""
-    options = parser(os.environ.get("PULUMI_STACK")).parse_args(arguments)
-    stack = PulumiStack(executable, options.stack)
-    return run(
-        stack, options.force, options.restore, lambda: recover_nodes(stack), may_leave_orphans=options.leave_orphans
-    )
 
 
 def run(

@@ -12,7 +12,7 @@ _KEY = "talosStacksErasures"
 
 
 def plan_file(folder: Path, stack: str) -> Path:
-    """Return where the pipelines save a stack's plan. The path is absolute, because a lab's Pulumi runs elsewhere."""
+    """Return where a stack's plan is saved. The path is absolute, because a lab's Pulumi runs elsewhere."""
     return Path(folder, f"plan-{stack}.json").absolute()
 
 
@@ -22,7 +22,7 @@ def save_erasures(file: Path, erasures: Sequence[Erasure]) -> None:
     file.write_text(json.dumps(content, indent=1), encoding="utf-8")
 
 
-def read_erasures(file: Path) -> list[Erasure] | None:
+def _read_erasures(file: Path) -> list[Erasure] | None:
     """Return a plan's list, or None if it has no readable one, like the plans of releases before 0.8.0."""
     try:
         return [Erasure(**entry) for entry in json.loads(file.read_bytes())[_KEY]]
@@ -35,7 +35,7 @@ def require_saved(file: Path, erasures: Sequence[Erasure]) -> None:
 
     The descriptions must match too: a VM that has gained a disk since the approval still has the same key.
     """
-    saved = read_erasures(file)
+    saved = _read_erasures(file)
     unlisted = [erasure for erasure in erasures if erasure not in (saved or ())]
     if not unlisted:
         return
@@ -44,5 +44,5 @@ def require_saved(file: Path, erasures: Sequence[Erasure]) -> None:
         problem = "does not exist, but the update has these erasures"
     elif saved is None:
         problem = "has no list of erasures, for example because an earlier release saved it, but the update has these"
-    headline = f"{file} {problem}; nothing was applied. Run plan again"
+    headline = f"{file} {problem}; nothing was applied. Save a new plan"
     raise PulumiError("\n".join([headline, *(f"  {erasure.description}" for erasure in unlisted)]))

@@ -4,10 +4,10 @@ import os
 import subprocess
 import sys
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from dataclasses import replace
 from shlex import quote
-
-from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
+from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import terminal_clock
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.internal_variables import LAB_PREFIX
@@ -19,30 +19,39 @@ from talos_stacks.engine.stack import project_name
 from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.values import get
-from talos_stacks.simulator import control, journal
+from talos_stacks.simulator import control
+from talos_stacks.simulator import journal
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
-from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
+from talos_stacks.simulator.lab.history import Deployment
+from talos_stacks.simulator.lab.history import has_changes
+from talos_stacks.simulator.lab.history import is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
 from talos_stacks.simulator.lab.overrides import describe_unsimulated
-from talos_stacks.simulator.rehearsal import html_summary, report
-from talos_stacks.simulator.rehearsal.base import (
-    NO_TARGET,
-    Base,
-    NoBase,
-    RunningLab,
-    StartingPoint,
-    base_revision,
-    check_out,
-    choose,
-    digest_working_tree,
-)
-from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, Stage
-from talos_stacks.simulator.rehearsal.update import deploy, first_defect, simulator_failure
+from talos_stacks.simulator.rehearsal import html_summary
+from talos_stacks.simulator.rehearsal import report
+from talos_stacks.simulator.rehearsal.base import NO_TARGET
+from talos_stacks.simulator.rehearsal.base import Base
+from talos_stacks.simulator.rehearsal.base import NoBase
+from talos_stacks.simulator.rehearsal.base import RunningLab
+from talos_stacks.simulator.rehearsal.base import StartingPoint
+from talos_stacks.simulator.rehearsal.base import base_revision
+from talos_stacks.simulator.rehearsal.base import check_out
+from talos_stacks.simulator.rehearsal.base import choose
+from talos_stacks.simulator.rehearsal.base import digest_working_tree
+from talos_stacks.simulator.rehearsal.narrative import Failure
+from talos_stacks.simulator.rehearsal.narrative import Kind
+from talos_stacks.simulator.rehearsal.narrative import Outcome
+from talos_stacks.simulator.rehearsal.narrative import Stage
+from talos_stacks.simulator.rehearsal.update import deploy
+from talos_stacks.simulator.rehearsal.update import first_defect
+from talos_stacks.simulator.rehearsal.update import simulator_failure
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.stackfile import StackError, StackFile, read
+from talos_stacks.simulator.stackfile import StackError
+from talos_stacks.simulator.stackfile import StackFile
+from talos_stacks.simulator.stackfile import read
 
 _SETTLE_TIMEOUT = 30.0  # seconds
 _EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."
@@ -151,11 +160,12 @@ class _Rehearsal:
         lifecycle.start(run, committed or self.stack, self.log, self.snapshot, upcoming=upcoming, replace=replaces_lab)
         lifecycle.choose_health_checks(run, committed or self.stack)
         run.engine_log.unlink(missing_ok=True)
-        for name in (layer.name for layer in (committed or self.stack).deploy_order):
-            if was_killed(run, name):
-                self.log(f"==> recovering {name} from an interrupted update")
+        for layer in (committed or self.stack).deploy_order:
+            if was_killed(run, layer.name):
+                self.log(f"==> recovering {layer.name} from an interrupted update")
                 # No other machine uses a lab's state. If this fails, so does the update.
-                execute(run, [*PULUMI_WRAPPER, "recover", "--force", "--stack", name])
+                command = [sys.executable, "-P", "-m", "talos_stacks.cli", "recover", "--force"]
+                execute(run, [*command, "--project", str(layer.path.parent), "--stack", layer.name])
 
     def _with_unsimulated_checks(self, outcome: Outcome) -> Outcome:
         warnings = tuple(describe_unsimulated(self.stack.cluster, self.run.settings()))

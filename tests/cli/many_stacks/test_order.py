@@ -60,7 +60,6 @@ def test_invalid_order_is_located_and_changes_no_stack(after, error, run, checko
         ("up --all --power-cycle node", "--power-cycle is for one stack"),
         ("up --all --target=urn", "cannot be passed on"),
         ("up --all --plans . --refresh", "could add changes"),
-        ("up --plans .", "needs --all"),
     ],
 )
 def test_options_that_do_not_fit_together_are_rejected(command, error, run, checkout):

@@ -11,16 +11,22 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from collections.abc import Callable
+from collections.abc import Iterator
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from contextlib import contextmanager
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
-
 from talos_stacks.simulator import control
 from tests.e2e.support import runner
-from tests.e2e.support.rehearsal import LONGEST_RUN, UP, Rehearsal, kind_and_name
+from tests.e2e.support.rehearsal import LONGEST_RUN
+from tests.e2e.support.rehearsal import UP
+from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.rehearsal import kind_and_name
 from tests.waiting import eventually
 
 _POLL_INTERVAL = 0.002
@@ -181,10 +187,9 @@ def orphaned_processes(rehearsal: Rehearsal) -> list[str]:
 
 
 def recover(rehearsal: Rehearsal, *options: str) -> str:
-    """Run the command behind ``make recover`` as on a workstation, and return its output."""
-    output = rehearsal.command(
-        "env", "CI=", sys.executable, "-m", "talos_stacks.engine", "recover", "--stack", rehearsal.stack, *options
-    )
+    """Run `talos-stacks recover` as on a workstation, and return its output."""
+    command = [sys.executable, "-m", "talos_stacks.cli", "recover", "--project", str(rehearsal.project)]
+    output = rehearsal.command("env", "CI=", *command, "--stack", rehearsal.stack, *options)
     eventually(lambda: not orphaned_processes(rehearsal), what="the exit of the killed update's processes")
     return output
 

@@ -163,6 +163,17 @@ class Rehearsal:
         """Run ``talos-stacks`` on this stack and return its result."""
         return self.execute(*self._cli_command(arguments, self.stack))
 
+    def save_plan(self, stack: str = "") -> str:
+        """Save the plan of the next update in the lab's folder, and return the preview."""
+        command = self._cli_command(("preview", "--plans", str(self.run.folder)), stack or self.stack)
+        result = self.execute(*command)
+        assert result.returncode in (0, 2), result.stdout + result.stderr
+        return result.stdout + result.stderr
+
+    def apply_plan(self, stack: str = "") -> str:
+        """Run the update that ``save_plan`` has saved."""
+        return self.cli("up", "--plans", str(self.run.folder), "--yes", stack=stack)
+
     def wrapped_pulumi(self, *arguments: str) -> str:
         """Run `talos-stacks pulumi` in the project, and return all of its output."""
         return self.command("sh", "-c", 'cd "$0" && talos-stacks pulumi "$@" 2>&1', str(self.project), *arguments)

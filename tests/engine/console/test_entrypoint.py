@@ -6,9 +6,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
-
 import pytest
-
 from talos_stacks.core.console import entrypoint
 from talos_stacks.core.process import DEBUG_VARIABLE
 from tests.checkout import ROOT
@@ -17,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 COMMANDS = {
     "talos-stacks": ["-m", "talos_stacks.cli", "check", "--list"],
-    "engine": ["-m", "talos_stacks.engine", "recover", "--help"],
+    "engine": ["-m", "talos_stacks.engine", "version"],
     "lab": ["-m", "talos_stacks.simulator", "--help"],
 }
 IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap", "lab": "grpclib"}

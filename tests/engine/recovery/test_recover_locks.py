@@ -22,8 +22,8 @@ ROUTES = {
 }
 
 
-def run(pulumi, *options):
-    return recover.main(pulumi.stack.executable, ["--stack", "trial", *options])
+def run(pulumi, restore="", *, force=False):
+    return recover.run(pulumi.stack, force, restore)
 
 
 def backend_of(pulumi):
@@ -32,20 +32,20 @@ def backend_of(pulumi):
 
 @pytest.fixture(params=ROUTES)
 def route(request, fake_backend):
-    """Damage the stack, and return the option that its recovery needs."""
+    """Damage the stack, and return the value of --restore that its recovery needs."""
     fake_backend.state, restore = ROUTES[request.param]
     fake_backend.back_up({"resources": [ROOT]})
     if request.param == "partial file":
         (fake_backend.files / "trial.json.attrs").touch()
-    return f"--restore={restore}"
+    return restore
 
 
-@pytest.mark.parametrize("options", [[], ["--force"]], ids=["plain", "forced"])
-def test_running_update_keeps_its_lock_even_with_force(fake_backend, route, options, update_pid, capsys):
+@pytest.mark.parametrize("force", [False, True], ids=["plain", "forced"])
+def test_running_update_keeps_its_lock_even_with_force(fake_backend, route, force, update_pid, capsys):
     fake_backend.lock()
     fake_backend.lock(update_pid)
     before = backend_of(fake_backend)
-    assert run(fake_backend, route, *options) == 1
+    assert run(fake_backend, route, force=force) == 1
     assert backend_of(fake_backend) == before
     error = capsys.readouterr().err
     assert f"pid {update_pid}" in error and "--force" not in error
@@ -56,7 +56,7 @@ def test_lock_of_another_host_is_removed_only_with_force(fake_backend, route, ca
     before = backend_of(fake_backend)
     assert run(fake_backend, route) == 1
     assert backend_of(fake_backend) == before and "--force" in capsys.readouterr().err
-    assert run(fake_backend, route, "--force") == 0
+    assert run(fake_backend, route, force=True) == 0
     assert fake_backend.locks == [] and "@elsewhere" in capsys.readouterr().out
 
 
@@ -86,7 +86,7 @@ def test_update_that_starts_after_the_unlock_keeps_its_lock(fake_backend, state,
     fake_backend.back_up({"resources": [ROOT]})
     fake_backend.lock()
     fake_backend.before[command] = [lambda: None, lambda: fake_backend.lock(hostname="elsewhere")]
-    assert run(fake_backend, "--force", "--restore=yes") == 1
+    assert run(fake_backend, "yes", force=True) == 1
     assert (fake_backend.state, len(fake_backend.locks)) == (state, 1)
     assert "another update" in capsys.readouterr().err
 
@@ -94,7 +94,7 @@ def test_update_that_starts_after_the_unlock_keeps_its_lock(fake_backend, state,
 def test_force_does_not_cover_an_update_that_starts_before_the_repair(fake_backend):
     fake_backend.state = SUPERSEDED
     fake_backend.before["import"] = [lambda: fake_backend.lock(hostname="elsewhere")]
-    assert run(fake_backend, "--force") == 1
+    assert run(fake_backend, force=True) == 1
     assert (fake_backend.state, len(fake_backend.locks)) == (SUPERSEDED, 1)
 
 
@@ -119,7 +119,7 @@ def test_other_error_of_pulumi_removes_no_lock_and_restores_no_backup(fake_backe
     fake_backend.lock(hostname="elsewhere")
     fake_backend.errors[command] = "error: connection reset by peer"
     before = backend_of(fake_backend)
-    assert run(fake_backend, "--force", "--restore=yes") == 1
+    assert run(fake_backend, "yes", force=True) == 1
     assert backend_of(fake_backend) == before and "connection reset" in capsys.readouterr().err
 
 

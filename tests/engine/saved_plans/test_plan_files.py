@@ -1,19 +1,19 @@
-"""What `plan` writes, and when `apply` accepts it, for Pulumi's own plans and for the steps of a preview."""
+"""When a saved plan holds, for Pulumi's own plans and for the steps of a preview."""
 
-import json
 from pathlib import Path
-
 import pytest
-
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.engine.saved_plans.plan_origin import require_fresh
-from talos_stacks.engine.saved_plans.plans import enforcing_options, pulumi_command
+from talos_stacks.engine.saved_plans.plans import enforcing_options
+from talos_stacks.engine.saved_plans.plans import pulumi_command
 from talos_stacks.engine.stack import PulumiError
 from talos_stacks.state.report import ProgramReport
 from tests.cli.memory_pulumi import ROOT
 from tests.cli.updates import step
-from tests.state.replacement import UNFINISHED, vm
+from tests.state.replacement import UNFINISHED
+from tests.state.replacement import vm
+from talos_stacks.engine.saved_plans.plans import saving_plan
 
 FILE = Path("plan.json")
 DELETION = step("delete", tokens.OPENSTACK_SERVER, "w-2", "s2", "w-2")
@@ -29,15 +29,9 @@ def pulumi(request, fake_backend):
     return fake_backend
 
 
-def prepare(name):
-    return pulumi_command(Path("pulumi"), [name, "--stack", "trial", str(FILE)])
-
-
-def save_plan():
-    command = prepare("plan")
-    if "--save-plan" in command.arguments:
-        FILE.write_text('{"resourcePlans": {}}')
-        command.on_success()
+def save_plan(pulumi):
+    with saving_plan(pulumi.stack, FILE, lambda: None):
+        pass
 
 
 @pytest.mark.parametrize(
@@ -53,58 +47,39 @@ def save_plan():
 )
 def test_plan_holds_in_any_order_of_the_resources_but_not_after_a_change_of_one(pulumi, change):
     pulumi.state = {"resources": [ROOT, vm(1)]}
-    save_plan()
+    save_plan(pulumi)
     pulumi.state = {"resources": [vm(1), ROOT]}
-    assert prepare("apply").arguments[0] == "up"
+    require_fresh(pulumi.stack, FILE)
     pulumi.state = {"resources": [ROOT, vm(1, **change)]}
     with pytest.raises(PulumiError, match="stale"):
-        prepare("apply")
+        require_fresh(pulumi.stack, FILE)
     assert pulumi.changes == []
 
 
 def test_file_that_is_saved_during_the_planning_makes_the_plan_stale(pulumi):
     pulumi.before["preview"] = [Path("__main__.py").touch]
-    save_plan()
+    save_plan(pulumi)
     with pytest.raises(PulumiError, match="__main__"):
-        prepare("apply")
+        require_fresh(pulumi.stack, FILE)
 
 
-def test_only_an_erasure_that_was_shown_and_saved_is_confirmed(pulumi, capsys):
-    pulumi.preview = {"steps": [DELETION]}
-    save_plan()
-    assert "w-2" in capsys.readouterr().err
-    assert len(prepare("apply").environment[CONFIRMED_ERASURES].split()) == 1
-    FILE.write_text(json.dumps(json.loads(FILE.read_text()) | {"talosStacksErasures": []}))
-    with pytest.raises(PulumiError, match="w-2"):
-        prepare("apply")
-
-
-@with_steps
-def test_erasures_are_those_of_the_state_that_the_refresh_has_saved(pulumi, monkeypatch):
-    def store(_):
-        pulumi.state = {"resources": [UNFINISHED, DELETION["oldState"] | {"delete": True}]}
-        return ["stored"]
-
-    pulumi.state = {"resources": [UNFINISHED]}
-    save_plan()
-    monkeypatch.setattr("talos_stacks.engine.provider_credentials.credentials.store_credentials", store)
-    with pytest.raises(PulumiError, match="w-2"):
-        prepare("apply")
-
-
-def test_failed_preview_applies_nothing_and_leaves_no_earlier_plan(pulumi):
-    save_plan()
+def test_failed_preview_leaves_no_earlier_plan(pulumi):
+    save_plan(pulumi)
     pulumi.preview = FAILURE
-    for command in ("apply", "plan"):
-        with pytest.raises(PulumiError, match="no such flavor"):
-            prepare(command)
+    save_plan(pulumi)
+    assert not FILE.exists()
+
+
+def test_plan_that_could_not_be_shown_is_not_saved(pulumi):
+    with pytest.raises(LookupError), saving_plan(pulumi.stack, FILE, lambda: None):
+        raise LookupError
     assert not FILE.exists()
 
 
 @with_steps
 @pytest.mark.parametrize(("preview", "fact"), [(FAILURE, "no such flavor"), ({"steps": [DELETION]}, "w-2")])
 def test_update_is_held_to_the_saved_steps(pulumi, preview, fact):
-    save_plan()
+    save_plan(pulumi)
     assert enforcing_options(pulumi.stack, FILE, [], {}) == []
     pulumi.preview = preview
     with pytest.raises(PulumiError, match=fact):
@@ -113,7 +88,7 @@ def test_update_is_held_to_the_saved_steps(pulumi, preview, fact):
 
 @with_steps
 def test_plan_is_compared_with_its_project_from_any_folder(pulumi, tmp_path_factory, monkeypatch):
-    save_plan()
+    save_plan(pulumi)
     file = FILE.absolute()
     monkeypatch.chdir(tmp_path_factory.mktemp("other"))
     require_fresh(pulumi.stack, file)

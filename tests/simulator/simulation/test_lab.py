@@ -7,16 +7,16 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-
 import pytest
-
 from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.simulator import control
 from talos_stacks.simulator.faults import EVERY
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.networking import namespace
-from tests.checkout import ROOT, VERSION
-from tests.simulator.simulation.support import STACK, Lab
+from tests.checkout import ROOT
+from tests.checkout import VERSION
+from tests.simulator.simulation.support import STACK
+from tests.simulator.simulation.support import Lab
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.exhaustive
@@ -277,15 +277,13 @@ def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("start", "trial").returncode == 0
     script = lab.project / "commands"
-    script.write_text(
-        "#!/bin/sh -e\ntalos-stacks --version\ntalos-stacks-lab --version\ntalos-stacks-pulumi recover --help\n"
-    )
+    script.write_text("#!/bin/sh -e\ntalos-stacks --version\ntalos-stacks-lab --version\ntalos-stacks recover --help\n")
     script.chmod(0o755)
     for arguments in (("run", "trial", "--", str(script)), ("shell", "trial")):
         result = lab(*arguments, PATH=os.defpath, SHELL=str(script))
         assert result.returncode == 0, result.stderr
         assert f"talos-stacks {VERSION}\ntalos-stacks-lab {VERSION}\nMake a stack usable again" in result.stdout
-        assert "\nusage: talos-stacks pulumi recover " in result.stdout
+        assert "\nusage: talos-stacks recover " in result.stdout
 
 
 def test_run_returns_the_exit_code_of_the_command(lab: Lab) -> None:
@@ -332,7 +330,7 @@ def test_killed_update_prints_the_recovery_command(lab: Lab) -> None:
     program.write_text(healthy)
     again = lab("run", "trial", "--", "pulumi", "up", "--yes", "--skip-preview")
     assert "currently locked" in again.stderr and again.stderr.endswith(recovery)
-    recover = (sys.executable, "-m", "talos_stacks.engine", "recover", "--stack", "trial")
+    recover = (sys.executable, "-m", "talos_stacks.cli", "recover", "--stack", "trial")
     assert lab("run", "trial", "--", "env", "CI=", *recover).returncode == 0
     assert lab("up", "trial").returncode == 0
 

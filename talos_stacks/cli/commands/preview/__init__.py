@@ -5,7 +5,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.preview import json_format, markdown, text
 from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
-from talos_stacks.cli.commands.preview.changes import check_saved_plan, preview_stack
+from talos_stacks.cli.commands.preview.changes import preview_stack
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -38,11 +38,15 @@ Argo CD, Flux or Helm has taken over. It prints a note for each of them.
 --all previews every stack of the project concurrently, and states each change once, with the stacks that
 get it. A stack that cannot be read is listed with the reason.
 
+--plans saves what the update will do, so that `up --plans` can run exactly that after a review. After an update that
+did not finish, it opens a gateway's ports, and waits for the nodes that are still rebooting.
+
 Every format starts with all machines and disks that the update erases. Markdown output is a merge request
 comment. What follows that list is truncated to fit GitHub's size limit."""
 _EPILOG = """examples:
   talos-stacks preview --stack prod
   talos-stacks preview --all
+  talos-stacks preview --stack prod --plans .
   talos-stacks preview --stack prod --output markdown > comment.md
 
 exit codes:
@@ -58,7 +62,7 @@ def add(parsers: Parsers) -> None:
     add_all_option(parser, "preview all stacks of the project")
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")
     parser.add_argument(
-        "--plans", type=Path, metavar="DIR", help="fail if DIR/plan-STACK.json erases more than this preview shows"
+        "--plans", type=Path, metavar="DIR", help="save the plan in DIR/plan-STACK.json, for `up --plans`"
     )
     add_output_option(parser, "markdown")
 
@@ -75,12 +79,12 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _preview(options: argparse.Namespace) -> int:
+    if options.plans and options.refresh:
+        raise CliError("a saved plan reverts no drift; remove --refresh or --plans")
     if options.all:
         return preview_all(options)
     stack = selected_stack(options)
-    summary = preview_stack(stack, refresh=options.refresh, has_plan=bool(options.plans))
-    if options.plans:
-        summary = check_saved_plan(summary, options.plans)
+    summary = preview_stack(stack, refresh=options.refresh, plans=options.plans)
     if options.output == "json":
         print_json(json_format.to_json(summary))
     else:

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview.changes import check_saved_plan, preview_stack
+from talos_stacks.cli.commands.preview.changes import preview_stack
 from talos_stacks.cli.commands.preview.json_format import to_json
 from talos_stacks.cli.commands.preview.merged import TITLES, Json, SharedChange, merge_changes, merge_messages
 from talos_stacks.cli.commands.preview.summary import Preview
@@ -73,11 +73,11 @@ def merged_lines(previews: Sequence[Preview]) -> Iterator[str]:
 
 def _preview(stack: StackFile, *, refresh: bool, plans: Path | None) -> Json:
     try:
-        summary = preview_stack(stack, refresh=refresh, has_plan=bool(plans))
+        summary = preview_stack(stack, refresh=refresh, plans=plans)
     except CliError:
         backend.decrypted_resources(stack)  # raises a shorter error for a missing stack or passphrase
         raise
-    return _entry(check_saved_plan(summary, plans) if plans else summary)
+    return _entry(summary)
 
 
 def _entry(preview: Preview) -> Json:

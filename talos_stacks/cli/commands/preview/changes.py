@@ -2,12 +2,15 @@
 
 import os
 from collections.abc import Mapping
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager
+from contextlib import nullcontext
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, lock_warning, preview_update
-from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+from talos_stacks.cli.commands.preview.pulumi_preview import preview_update
+from talos_stacks.cli.commands.preview.rollout import plan_of
+from talos_stacks.cli.commands.preview.rollout import step_kinds
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.deployed.stack_state import StackState
@@ -15,39 +18,53 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.engine.erasure.erasures import find_erasures
-from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
-from talos_stacks.engine.saved_plans.saved_erasures import plan_file, read_erasures
+from talos_stacks.engine.flags import RUN_PROGRAM
+from talos_stacks.engine.flags import flag_names
+from talos_stacks.engine.saved_plans.saved_erasures import plan_file
+from talos_stacks.engine.saved_plans.saved_erasures import read_erasures
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.impact import Impact
-from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
+from talos_stacks.machineconfig.value_changes import ValueChange
+from talos_stacks.machineconfig.value_changes import merge_value_changes
 from talos_stacks.state import urn_type
-from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview
+from talos_stacks.state.begun_update import has_unfinished_update
+from talos_stacks.state.begun_update import needs_nodes_for_preview
 from talos_stacks.state.own_program import lacks_cluster
 from talos_stacks.state.program_topology import has_stored_topology
-from talos_stacks.state.report.differences import ChangedValue, ConfigChange, Differences
-from talos_stacks.topology import Topology, TopologyError, load
+from talos_stacks.state.report.differences import ChangedValue
+from talos_stacks.state.report.differences import ConfigChange
+from talos_stacks.state.report.differences import Differences
+from talos_stacks.topology import Topology
+from talos_stacks.topology import TopologyError
+from talos_stacks.topology import load
+from talos_stacks.cli.commands.preview.pulumi_preview import saving_plan
 
 _NODES_NOT_READ = (
     "the nodes were not read, and a new config reverts edits made with talosctl; `up` and `preview --refresh` list them"
 )
 
 
-def preview_stack(stack: StackFile, *, refresh: bool, has_plan: bool = False) -> Preview:
+def preview_stack(stack: StackFile, *, refresh: bool, plans: Path | None = None) -> Preview:
     """Run a preview and summarize it. It refreshes the state where ``up`` will. Raises CliError.
 
-    It opens a gateway's ports only for ``refresh``, or to match a saved plan. A pull request's preview has neither.
+    ``plans`` is the folder in which to save the plan of this preview. A gateway's ports open only for that, and for
+    ``refresh``. A pull request's preview has neither.
     """
+    if plans:
+        with saving_plan(stack, plan_file(plans, stack.name)) as (resources, digest):
+            return _summarize_whole(stack, digest, StackState(stack, resources), refresh=False)
     state = StackState(stack)  # A preview does not change the state, so one export serves all that follows.
     is_resumed = False
-    needs_ports = refresh
     with suppress(CliError):  # the preview reports why the state is unreadable
         is_resumed = has_unfinished_update(state.resources())
-        needs_ports |= has_plan and needs_nodes_for_preview(state.resources())
-    with _open_ports(stack, state) if needs_ports else nullcontext():
+    with _open_ports(stack, state) if refresh else nullcontext():
         digest = preview_update(stack, "--refresh") if refresh or is_resumed else preview_update(stack)
-        summary = summarize(stack, digest, state=state, query_nodes=refresh)
-    if has_plan and (lock := lock_warning(stack)):
-        summary = replace(summary, warnings=(lock, *summary.warnings))
+        return _summarize_whole(stack, digest, state, refresh=refresh)
+
+
+def _summarize_whole(stack: StackFile, digest: PulumiPreview, state: StackState, *, refresh: bool) -> Preview:
+    """Summarize a preview with its erasures, and say what it could not observe."""
+    summary = summarize(stack, digest, state=state, query_nodes=refresh)
     if summary.errors:
         return summary
     if summary.reapplied and not refresh:
@@ -74,18 +91,6 @@ def _open_ports(stack: StackFile, state: StackState) -> AbstractContextManager[N
     if topology and has_closed_ports(topology) and state.decrypt_if_possible():
         return reaching_nodes(stack, topology)
     return nullcontext()
-
-
-def check_saved_plan(summary: Preview, folder: Path) -> Preview:
-    """Return the preview with an error if the stack's plan in this folder may erase something that it does not show."""
-    file, shown = plan_file(folder, summary.stack), summary.listed_erasures
-    if shown is None:
-        return summary
-    hidden = [f"  {erasure.description}" for erasure in read_erasures(file) or () if erasure not in shown]
-    if not hidden:
-        return summary
-    headline = f"{file.name} has erasures that this preview does not have; save the plans again"
-    return replace(summary, errors=("\n".join([headline, *hidden]),))
 
 
 def summarize(

@@ -13,7 +13,20 @@ from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import PulumiStack
 
-_ABOUT = f"""{recover.ABOUT}
+_ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
+not store in the state, and removes the update's lock. It stops if the update may still be running, and fails if
+such a VM cannot be deleted.
+
+The command also clears pending operations, and closes gateway ports that were left open. No resource is dropped from
+the state. In CI, removing a lock always needs --force. At the end, it uncordons the healthy nodes that an
+interrupted update or command left cordoned.
+
+If a replacement has left outdated or duplicate entries, the command copies the state to .engine/states/ and then
+repairs them. It also stores the stack's current credentials in the state, which plain Pulumi needs for a
+refresh or a destroy.
+
+If the state is corrupt or missing, the command lists the backups that Pulumi kept, and --restore restores one of
+them.
 
 If no backup is left, --talosconfig rebuilds the state: it reads the machine secrets from a control plane,
 and imports the nodes and their VMs. This changes no node, and stops if one differs from your files.
@@ -30,7 +43,20 @@ def add(parsers: Parsers) -> None:
     """Register the command."""
     parser = add_command(parsers, "recover", run, about=_ABOUT, epilog=_EPILOG, resumes=True)
     add_stack_option(parser, SINGLE_STACK)
-    recover.add_options(parser)
+    parser.add_argument(
+        "--force", action="store_true", help="assume that a lock holder is dead if this host cannot check"
+    )
+    parser.add_argument(
+        "--leave-orphans",
+        action="store_true",
+        help="continue if what the update was creating cannot be deleted, although it may then stay on the platform",
+    )
+    parser.add_argument(
+        "--restore",
+        default="",
+        metavar="TIME",
+        help="restore the backup with this timestamp; `yes` restores the newest if the state is unreadable",
+    )
     parser.add_argument(
         "--talosconfig", type=Path, metavar="FILE", help="rebuild a lost state with these os:admin credentials"
     )

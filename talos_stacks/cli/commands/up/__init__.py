@@ -3,32 +3,36 @@
 import argparse
 from collections.abc import Sequence
 from pathlib import Path
-
 from talos_stacks.cli.commands.up.all_stacks import update_all
 from talos_stacks.cli.commands.up.migrate_option import migrate_environment
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.stack_update import update_stack
-from talos_stacks.cli.commands.up.time_limit import deadline_environment, start_deadline
+from talos_stacks.cli.commands.up.time_limit import deadline_environment
+from talos_stacks.cli.commands.up.time_limit import start_deadline
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
+from talos_stacks.cli.deployed.pulumi import as_cli_error
+from talos_stacks.cli.deployed.pulumi import pulumi_stack
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_all_option,
-    add_command,
-    add_stack_option,
-    selected_stack,
-)
+from talos_stacks.cli.options import SINGLE_STACK
+from talos_stacks.cli.options import Parsers
+from talos_stacks.cli.options import add_all_option
+from talos_stacks.cli.options import add_command
+from talos_stacks.cli.options import add_stack_option
+from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.wrapping import wrap
-from talos_stacks.engine.flags import flag_names, flag_values, without_flag
-from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE, require_fresh
+from talos_stacks.engine.flags import flag_names
+from talos_stacks.engine.flags import flag_values
+from talos_stacks.engine.flags import without_flag
+from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE
+from talos_stacks.engine.saved_plans.plan_origin import require_fresh
 from talos_stacks.engine.stack_errors import precheck_error
+from talos_stacks.cli.commands.up.planning import open_for_update
+from talos_stacks.pulumi_cli.saved_plans.saved_erasures import plan_file
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
 _REJECTED = {
@@ -56,6 +60,9 @@ stops the update; run the same command to resume. To undo a failed update, rever
 its foundation and the stacks in its `rollout.after` are up to date and healthy. The first failure stops
 the rest. Without --all, skipping that order is only a warning. See docs/how-to/many-clusters.md.
 
+--plans runs exactly the update that `preview --plans` saved, and erases only what that has listed. A plan is rejected
+if the state or the stack's files have changed since, so an update that has stopped needs a new plan.
+
 With --stop-after, no further node or stack begins after that time. Nodes that have begun finish, and the next
 `up` continues. Some changes, such as a rotation, run to their end. See docs/reference/up.md.
 
@@ -63,6 +70,7 @@ Other options are passed on to `pulumi up`. Without a terminal, a change needs -
 _EPILOG = """examples:
   talos-stacks up --stack homelab
   talos-stacks up --stack homelab --refresh --yes
+  talos-stacks up --stack prod --plans . --yes
   talos-stacks up --all
   talos-stacks up --all --stop-after 2h
 
@@ -82,7 +90,7 @@ def add(parsers: Parsers) -> None:
         "--plans",
         type=Path,
         metavar="DIR",
-        help="with --all, apply only what `talos-stacks pulumi plan` saved in DIR/plan-STACK.json",
+        help="apply only what `preview --plans` saved in DIR/plan-STACK.json",
     )
     add_yes_option(parser)
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform, and revert drift")
@@ -111,10 +119,10 @@ def run(options: argparse.Namespace) -> int:
     """Prepare the stack, show and confirm the change, and apply it."""
     if options.all and options.migrate:
         raise CliError("--migrate names a node of one stack; use --stack NAME instead of --all")
+    if options.plans and options.refresh:
+        raise CliError("--refresh could add changes to the saved plans; remove it or --plans")
     if options.all:
         return update_all(options)
-    if options.plans:
-        raise CliError("--plans needs --all; for one stack, run `talos-stacks pulumi apply --stack NAME FILE`")
     request = update_request(selected_stack(options), options)
     if request.saved_plan:
         return _apply_saved_plan(request, request.saved_plan)
@@ -122,15 +130,16 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _apply_saved_plan(request: UpdateRequest, file: Path) -> int:
-    with as_cli_error():
-        require_fresh(pulumi_stack(request.stack), file)
+    if not file.is_file():
+        raise CliError(f"{file} does not exist; save it with `talos-stacks preview --plans DIR`")
+    state = open_for_update(request)
     is_used = False
 
     def mark_as_used() -> None:
         nonlocal is_used
         is_used = True
 
-    code = update_stack(request, on_confirmed=mark_as_used)
+    code = update_stack(request, state, on_confirmed=mark_as_used)
     if code and is_used:
         print_result(SINGLE_USE)
     return code
@@ -141,10 +150,8 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
     flags = [word for word in options.pulumi_options if word not in _SKIP_PREVIEW]
     has_preview = flags == options.pulumi_options
     _check_flags(flags, is_confirmable=has_preview or options.yes)
-    plans = flag_values(flags, "--plan")
-    if plans:  # Pulumi's plan does not limit the erasures, so a preview must compare them with the saved list.
-        has_preview = True
-        flags = [*without_flag(flags, "--plan"), "--plan", str((stack.folder / plans[-1]).absolute())]
+    saved_plan = _saved_plan(stack, options.plans, flags)
+    flags = without_flag(flags, "--plan")
     repeated = ["--refresh", *flags] if options.refresh else flags
     repeated = [*repeated, *(f"--migrate={name}" for name in options.migrate)]
     if options.stop_after:
@@ -153,16 +160,27 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
     environment |= power_cycle_environment(stack, options.power_cycle) | migrate_environment(stack, options.migrate)
     return UpdateRequest(
         stack,
-        resume_command(stack, options.project, ["up"], without_flag(repeated, "--plan")),
+        resume_command(stack, options.project, ["up"], repeated),
         flags,
         environment,
         yes=options.yes,
         refresh=options.refresh,
         verbose=options.verbose,
-        skip_preview=not has_preview,
+        # Pulumi's plan does not limit the erasures, so a preview must compare them with the saved list.
+        skip_preview=not (has_preview or saved_plan),
         warns_of_order=True,
-        saved_plan=stack.folder / plans[-1] if plans else None,
+        saved_plan=saved_plan,
     )
+
+
+def _saved_plan(stack: StackFile, folder: Path | None, flags: Sequence[str]) -> Path | None:
+    """Return the stack's plan in the folder of --plans, or the file of Pulumi's own --plan. Raises CliError."""
+    files = flag_values(flags, "--plan")
+    if folder and files:
+        raise CliError("--plans and Pulumi's --plan both name a saved plan; remove --plan")
+    if files:
+        return (stack.folder / files[-1]).absolute()
+    return plan_file(folder, stack.name) if folder else None
 
 
 def _check_flags(flags: Sequence[str], *, is_confirmable: bool) -> None:

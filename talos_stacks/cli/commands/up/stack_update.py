@@ -12,7 +12,13 @@ from collections.abc import Callable
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.confirmation import confirm_plan
 from talos_stacks.cli.commands.up.order_gate import with_order_warnings
-from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_again, plan_update
+from talos_stacks.cli.commands.up.planning import (
+    PlannedUpdate,
+    UpdateRequest,
+    hold_to_saved_plan,
+    plan_again,
+    plan_update,
+)
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.commands.up.time_limit import exit_code
 from talos_stacks.cli.deployed.cluster_context import load_topology
@@ -56,6 +62,7 @@ def _confirm_and_apply(
     try:
         plan = make_plan()
         confirm_plan(with_order_warnings(plan) if plan.request.warns_of_order else plan)
+        plan = hold_to_saved_plan(plan)
     except KeyboardInterrupt:
         print_result("\nInterrupted before the update began; no node was changed.")
         return INTERRUPTED

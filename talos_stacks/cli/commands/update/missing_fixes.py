@@ -39,6 +39,8 @@ class _Guard:
 
 
 _APPLIES = r"pipelines/run +(apply|approved)\b"
+_NOTHING = "(?!)"
+"""The guard of a command that no longer exists."""
 _JOB_GUARDS = (
     _Guard(
         command=r"pipelines/run +validate\b",
@@ -63,8 +65,14 @@ _SCRIPT_GUARDS = (
     _Guard(
         command=r"\bplan\b",
         guard=r"\bpreview\b.* --plans\b",
-        problem="does not check that the summary shows all that the plans erase",
+        problem="does not save the plans together with the summary of what they erase",
         hint=f"take the functions `plan` and `propose`, and those that they call, from {DATA / _RUN}",
+    ),
+    _Guard(
+        command=r"\bpulumi\"? +(plan|apply)\b",
+        guard=_NOTHING,
+        problem="runs the removed commands `plan` or `apply`, which are now `preview --plans` and `up --plans`",
+        hint=f"take the functions `plan`, `apply` and `propose`, and those that they call, from {DATA / _RUN}",
     ),
     _Guard(
         command=r"\bapply\b",
