@@ -5,7 +5,6 @@ from dataclasses import dataclass
 import pulumi
 
 from talos_stacks.findings import join_names
-from talos_stacks.state import StateIndex
 
 from .bring_up_steps import BringUpSteps
 from .machines import Platform
@@ -52,21 +51,21 @@ class BringUp(pulumi.ComponentResource):
         given = [option.lstrip("_") for option, value in vars(opts).items() if value]
         if others := [option for option in given if option not in _OPTIONS]:
             raise pulumi.RunError(f"BringUp {name}: does not take {join_names(others)}; pass that to the cluster")
-        stand_for(self, update.readers.bring_up)
+        stand_for(self, update.loader.bring_up)
         change, shared, machines = update.change, args.platform._shared, args.platform._machines
-        topology, previous, secrets = change.plan.topology, change.previous, shared.secrets
+        topology, deployed, secrets = change.plan.topology, change.deployed, shared.secrets
         self._transformations = [*self._transformations, *hiding_substitutes(topology)]
         report_differences(change, shared)
         steps = BringUpSteps(self, step_args(change, shared, machines), opts.depends_on if opts else None)
         self._credentials = secrets.credentials
         self._finished = with_inputs(change, secrets.bundle, finish_update(change, shared, machines.rollout, steps))
 
-        renewed = update.readers.renewal.renewed
-        new_credentials = NewCredentials(new_cas(topology, previous.deployed), renewed, previous.needs_secrets_import)
+        renewed = update.loader.renewal.renewed
+        new_credentials = NewCredentials(new_cas(topology, deployed), renewed, deployed.needs_secrets_import)
         self.talosconfig = new_credentials.hide_in_talosconfig(steps.talosconfig)
         newest = secrets.kubeconfig(steps.kubeconfig) if isinstance(secrets, SecretsRotation) else steps.kubeconfig
-        kubeconfig = update.readers.addresses.kubeconfig(newest)
-        kubeconfig = guard_kubeconfig(StateIndex(previous.resources), kubeconfig, new_credentials)
+        kubeconfig = update.loader.addresses.kubeconfig(newest)
+        kubeconfig = guard_kubeconfig(deployed.resources, kubeconfig, new_credentials)
         self.kubeconfig = new_credentials.hide_in_kubeconfig(kubeconfig)
         self.public_kubeconfig = new_credentials.hide_in_kubeconfig(public_kubeconfig(topology, secrets.bundle))
         if topology.talos_access and (oidc := topology.api_server.oidc):

@@ -9,6 +9,7 @@ import pulumi
 import pulumiverse_talos as talos
 from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
+from talos_stacks.state.cluster import CONTRACT, IS_NEW, STOP_FOR_EARLIER_RELEASES
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server
@@ -18,8 +19,7 @@ from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.state.cluster import CONTRACT, IS_NEW, STOP_FOR_EARLIER_RELEASES
-from talos_stacks.state.deployed import MIGRATED, DeployedState
+from talos_stacks.state.deployed import CONTRACT, IS_NEW, MIGRATED, STOP_FOR_EARLIER_RELEASES, DeployedState
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
@@ -29,7 +29,7 @@ from .changes.config_values import ConfigValues
 from .changes.manifests import bootstrap_hooks, manifest_hooks, secret_hooks
 from .changes.node_removal import replacement_hooks
 from .config_apply import ConfigApplyArgs, apply_config
-from .inputs.plan import Plan, filled_bootstrap_manifests
+from .inputs.plan import RenderedStack, filled_bootstrap_manifests
 from .nodes.base import ProvisionedNode, SecretInputs
 from .outputs.unknown import hide_substitutes
 from .relay.endpoints import RelayEndpoints
@@ -56,7 +56,7 @@ _merge_hooks = pulumi.ResourceHookBinding.merge
 class StepArgs:
     """The arguments of ``BringUpSteps``. Mappings are keyed by node name."""
 
-    plan: Plan
+    plan: RenderedStack
     client_configuration: machine.ClientConfigurationArgsDict
     """The os:admin credentials for the Talos provider."""
     credentials: pulumi.Output[Credentials]

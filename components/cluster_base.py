@@ -17,7 +17,7 @@ from .bring_up import BringUp
 from .changes.pinned_images import effective_installer
 from .images import BootImagesArgs
 from .inputs.cluster_args import ClusterArgs
-from .inputs.plan import Plan
+from .inputs.plan import RenderedStack
 from .machine_secrets import MachineSecretsArgs
 from .nodes.base import FoundationNetwork
 from .outputs.health import when_healthy
@@ -29,11 +29,12 @@ from .runtime.sdk_patches import run_blocking
 from .state.address_mapping import AddressMapping
 from .state.cert_renewal import CertRenewal
 from .state.disk_gaps import remove_disk_gaps
-from .state.previous import PreviousState, StateReader
+from .state.loader import StateLoader
+from .state.previous import StateReader, require_state_migrations
 from .state.secrets_correction import SecretsCorrection, correct_secrets
 from .transforms.guard import GuardedComponent
 from .transforms.samples import cluster_samples
-from .update.checks import StateReaders, check_update, describe_unplannable, read_previous
+from .update.checks import check_update, describe_unplannable
 from .update.cluster_update import ClusterUpdate
 from .update.planning import Planning
 from .update.pulumi_flags import reject_replaced_components
@@ -95,12 +96,12 @@ class ClusterBase(GuardedComponent, ABC):
             plan = planning.draft
             if identity := plan.topology.platform.login_inputs():
                 send(ProgramReport(openstack_identity=identity))
-            readers = self._register(name, planning, args)
-            previous = run_blocking(read_previous(plan.topology, plan.secrets_source, readers))
-            raise state_check_result(describe_unplannable(plan, previous))
+            loader = self._register(name, planning, args)
+            deployed = run_blocking(loader.load(plan.topology, plan.secrets_source))
+            raise state_check_result(describe_unplannable(plan, deployed))
         network = None if planning.topology.unknown else _foundation_network(planning.topology)
-        readers = self._register(name, planning, args)
-        run_blocking(self._check(planning, readers, args, network))
+        loader = self._register(name, planning, args)
+        run_blocking(self._check(planning, loader, args, network))
         self._set_outputs(self.compose(args))
 
     @abstractmethod
@@ -115,9 +116,10 @@ class ClusterBase(GuardedComponent, ABC):
         """
         return when_healthy(self.outputs["kubeconfig"], self.topology, self._credentials)
 
-    def _register(self, name: str, planning: Planning, args: ClusterArgs) -> StateReaders:
+    def _register(self, name: str, planning: Planning, args: ClusterArgs) -> StateLoader:
         """Register the components whose state migrations read the state."""
-        state, renewal, addresses = PreviousState(), CertRenewal(), AddressMapping(planning.topology)
+        state, renewal, addresses = StateReader(), CertRenewal(), AddressMapping(planning.topology)
+        require_state_migrations()
         correction = SecretsCorrection()
         correct = partial(correct_secrets, planning.topology, planning.secrets_source, correction=correction)
         migration = state.read_during(correct, renewal.migrate, remove_disk_gaps, addresses.read)
@@ -130,16 +132,16 @@ class ClusterBase(GuardedComponent, ABC):
         options = pulumi.ResourceOptions(parent=self, state_migrations=[bring_up_state.read])
         bring_up = pulumi.ComponentResource(tokens.BRING_UP, "bring-up", None, options)
         secrets = args.secrets._state if args.secrets else None
-        return StateReaders(bring_up, state, bring_up_state, renewal, addresses, correction, secrets)
+        return StateLoader(bring_up, state, bring_up_state, renewal, addresses, correction, secrets)
 
     async def _check(
-        self, planning: Planning, readers: StateReaders, args: ClusterArgs, network: FoundationNetwork | None
+        self, planning: Planning, loader: StateLoader, args: ClusterArgs, network: FoundationNetwork | None
     ) -> None:
-        await self.check_transforms(lambda: cluster_samples(planning.topology, readers.state.resources))
-        plan, previous = await planning.finish(readers)
+        await self.check_transforms(lambda: cluster_samples(planning.topology, loader.state.resources))
+        plan, deployed = await planning.finish(loader)
         if planning.topology.unknown:  # The foundation checks the values of the Outputs.
             network = _foundation_network(plan.topology)
-        change = await check_update(self, plan, readers, previous)
+        change = await check_update(self, plan, loader, deployed)
         warn_when_interrupted()
         self.topology = topology = change.plan.topology
         self.secrets_args, self.images_args = secrets_args(change), images_args(change)
@@ -147,7 +149,7 @@ class ClusterBase(GuardedComponent, ABC):
         self.endpoint = pulumi.Output.from_input(hide_substitutes(topology, topology.endpoint.url))
         provider = talos_provider("talos", topology.image_factory, self)
         self._providers = {**self._providers, provider.package: provider}  # for the parts to inherit
-        self._update = ClusterUpdate(self, change, readers, provider, network, args.secrets)
+        self._update = ClusterUpdate(self, change, loader, provider, network, args.secrets)
 
     def _set_outputs(self, bring_up: BringUp) -> None:
         if not isinstance(bring_up, BringUp):  # Pulumi would delete what the program has left out.
@@ -166,7 +168,7 @@ class ClusterBase(GuardedComponent, ABC):
         self.register_outputs({"kubeconfig": bring_up.kubeconfig, FINISHED: bring_up._finished})
 
 
-def _node_table(plan: Plan) -> list[NodeInfo]:
+def _node_table(plan: RenderedStack) -> list[NodeInfo]:
     return [
         NodeInfo(
             name=node.name,

@@ -50,12 +50,12 @@ class Platform(pulumi.ComponentResource):
     async def _register(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None) -> None:
         update, images = self._cluster_update, args.images
         cluster, change = update.cluster, update.change
-        secrets = with_rotations(change, args.secrets, update.readers.bring_up)
+        secrets = with_rotations(change, args.secrets, update.loader.bring_up)
         configs = machine_configs(change.plan, secrets)
         targets = await begin_update(cluster, change, initial=args.secrets, secrets=secrets, configs=configs)
         await images.wait_until_registered()  # on bare metal, and for an upgrade, no resource depends on a schematic
 
-        erasures = ErasureGuard(change.previous.resources, change.guarded_data)
+        erasures = ErasureGuard(change.deployed.resources.entries, change.guarded_data)
         guards = pulumi.ResourceOptions(
             transformations=machine_guards(change, erasures), depends_on=list(change.plan.dependencies)
         )

@@ -10,7 +10,7 @@ import pulumi
 
 from ..runtime.plain_hints import address_messages
 from ..runtime.sdk_patches import require_pulumi_version
-from .plan import Plan, default_config, prepare, read_config_object, validation_error, with_shared_settings
+from .plan import RenderedStack, default_config, prepare, read_config_object, validation_error, with_shared_settings
 from .program_secrets import ProgramSecrets
 from .project_folder import use_project_folder
 from .topology_input import TopologyInput, load_topology, read_given
@@ -39,7 +39,7 @@ class ClusterArgs:
     """The boot images, if the program creates them itself, for example to boot its own machines from them."""
     config_secrets: Mapping[str, pulumi.Input[str]] = field(default_factory=dict, kw_only=True, repr=False)
     """Secrets for patches and the platform, by their keys in ``config``, whose values they override."""
-    _plan: Plan | None = field(default=None, init=False, repr=False, compare=False)
+    _plan: RenderedStack | None = field(default=None, init=False, repr=False, compare=False)
 
     @classmethod
     def from_config(cls, config: pulumi.Config | None = None, *, folder: str | Path | None = None) -> Self:
@@ -64,7 +64,9 @@ class ClusterArgs:
     def _config(self) -> ProgramSecrets:
         return ProgramSecrets(self.config or default_config(), self.config_secrets)
 
-    def validate(self, *, opts: pulumi.ResourceOptions | None = None, other_errors: Sequence[str] = ()) -> Plan:
+    def validate(
+        self, *, opts: pulumi.ResourceOptions | None = None, other_errors: Sequence[str] = ()
+    ) -> RenderedStack:
         """Run every check that does not need the Pulumi state, and render the patches. The result is cached.
 
         ``Cluster`` calls this. Call it earlier to fail before your own resources are registered.

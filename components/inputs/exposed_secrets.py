@@ -19,11 +19,11 @@ from talos_stacks.topology.stackfile.syntax import short_key
 
 from ..runtime.lost_state import is_rebuilding
 from ..runtime.registry import current_program
-from .plan import Plan, read_stack_file, validation_error
+from .plan import RenderedStack, read_stack_file, validation_error
 from .project_folder import project_folder
 
 
-def check_cluster_secrets(plan: Plan, known: KnownFindings, resources: Sequence[Resource]) -> None:
+def check_cluster_secrets(plan: RenderedStack, known: KnownFindings, resources: Sequence[Resource]) -> None:
     """Raise ``pulumi.RunError`` for an empty passphrase, a plaintext secret, or a private key in Git."""
     if current_program().instructions.is_deletion_check or current_program().instructions.is_rehearsal_base:
         return

@@ -63,7 +63,7 @@ _HIDDEN_REASON = (
 
 
 @dataclass(frozen=True)
-class Plan(plan.Plan):
+class RenderedStack(plan.Plan):
     """A validated topology with its rendered patches, in which placeholders stand for secrets.
 
     ``warned`` has the findings that wait for the state, which decides whether they are errors.
@@ -116,21 +116,21 @@ class Plan(plan.Plan):
         return pulumi.Output.secret(pulumi.Output.all(**secrets).apply(fill_and_check))
 
 
-def filled_secrets(stack_plan: Plan) -> SecretInputs:
+def filled_secrets(stack_plan: RenderedStack) -> SecretInputs:
     """Return the Kubernetes Secrets of a plan with the secret values filled in."""
     return _fill(
         stack_plan, stack_plan.secret_manifests, secret_objects, secret_objects(stack_plan.secret_manifests, {})
     )
 
 
-def filled_bootstrap_manifests(stack_plan: Plan) -> dict[str, pulumi.Output[str]]:
+def filled_bootstrap_manifests(stack_plan: RenderedStack) -> dict[str, pulumi.Output[str]]:
     """Return the objects of each manifest that belongs to the bootstrap only, as secret JSON."""
     filled = _fill(stack_plan, stack_plan.bootstrap_manifests, bootstrap_objects, stack_plan.bootstrap_objects)
     return {name: pulumi.Output.secret(objects.apply(json.dumps)) for name, objects in filled.items()}
 
 
 def _fill(
-    stack_plan: Plan,
+    stack_plan: RenderedStack,
     patches: Sequence[Patch],
     parse: Callable[[Sequence[Patch], Mapping[str, str]], Mapping[str, Any]],
     unfilled: Mapping[str, Any],
@@ -170,7 +170,7 @@ def prepare(
     opts: pulumi.ResourceOptions | None = None,
     unknown: UnknownValues = ALL_KNOWN,
     is_draft: bool = False,
-) -> Plan:
+) -> RenderedStack:
     """Validate a cluster and render its patches. Log the warnings, or raise one ``pulumi.RunError`` with all errors.
 
     Args:
@@ -210,7 +210,7 @@ def prepare(
     if is_rebuilding(config):
         desired = as_import(desired)
         source = secrets_source(desired, project_folder(), {MACHINE_SECRETS_KEY: config.get(RECOVERED_SECRETS_KEY)})
-    return Plan(
+    return RenderedStack(
         desired,
         rendered.schematics,
         rendered.patches,
@@ -234,7 +234,7 @@ def _log_warnings(topology: Topology, found: Sequence[Finding], file: stackfile.
         pulumi.log.info(note)
 
 
-def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
+def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> RenderedStack:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
     address_messages()
     reject_newer_project()
@@ -250,7 +250,7 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
     bind_rendering(topology, rendered)
     for warning in rendered.warnings:
         pulumi.log.warn(warning)
-    return Plan(rendered.topology, rendered.schematics, rendered.patches, config, None)
+    return RenderedStack(rendered.topology, rendered.schematics, rendered.patches, config, None)
 
 
 def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:

@@ -7,10 +7,10 @@ from talos_stacks.machinery.secrets import from_properties
 from talos_stacks.state import StateIndex
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
-from .plan import Plan
+from .plan import RenderedStack
 
 
-def snapshot_keys(plan: Plan, state: StateIndex, corrected: Bundle | None = None) -> OwnKeys:
+def snapshot_keys(plan: RenderedStack, state: StateIndex, corrected: Bundle | None = None) -> OwnKeys:
     """Use the secrets that the state will have after this update. ``corrected`` replaces the stored ones."""
     etcd_ca = plan.secrets_source.etcd_ca if plan.secrets_source else None
     secrets = state.only(tokens.SECRETS)

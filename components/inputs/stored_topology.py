@@ -7,10 +7,10 @@ import pulumi
 
 from talos_stacks.state.program_topology import TOPOLOGY
 
-from .plan import Plan, default_config, read_config_object, with_shared_settings
+from .plan import RenderedStack, default_config, read_config_object, with_shared_settings
 
 
-def topology_output(plan: Plan) -> dict[str, Any]:
+def topology_output(plan: RenderedStack) -> dict[str, Any]:
     """Return the output of ``MachineSecrets``. It is secret, because a program may compute its `data` from anything."""
     if plan.settings == with_shared_settings(read_config_object(default_config(), "cluster")):
         return {}

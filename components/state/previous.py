@@ -44,25 +44,6 @@ class StateReader:
         """Whether the state has the machine secrets."""
         return bool(StateIndex(self.resources).outputs(MACHINE_SECRETS))
 
-
-class PreviousState(StateReader):
-    """The state of a component that has further migrations, such as ``Cluster``."""
-
-    def __init__(self) -> None:
-        """Raise ``pulumi.RunError`` if Pulumi's command is unknown, or is one that will run no migration."""
-        super().__init__()
-        commands = invocations(pulumi.get_stack())
-        if is_inline_program():  # A Pulumi that has started its caller works on another stack.
-            commands = [command for command in commands if command.client]
-        if not commands and isinstance(settings.get_monitor(), ResourceMonitorStub):
-            raise pulumi.RunError(UNKNOWN_COMMAND)
-        for command in commands:
-            if command.operation in ("refresh", "destroy"):
-                raise pulumi.RunError(
-                    f"nothing was changed: `pulumi {command.operation} --run-program` does not show the state to the"
-                    " program, which would treat the stack as new; omit --run-program, and unset PULUMI_RUN_PROGRAM"
-                )
-
     def read_during(self, migration: Migration, *later: Migration) -> Migration:
         """Return one migration that stores the state and then runs these, which must not rename resources.
 
@@ -80,6 +61,21 @@ class PreviousState(StateReader):
             return result
 
         return read_and_migrate
+
+
+def require_state_migrations() -> None:
+    """Raise ``pulumi.RunError`` if Pulumi's command is unknown, or is one that will run no migration."""
+    commands = invocations(pulumi.get_stack())
+    if is_inline_program():  # A Pulumi that has started its caller works on another stack.
+        commands = [command for command in commands if command.client]
+    if not commands and isinstance(settings.get_monitor(), ResourceMonitorStub):
+        raise pulumi.RunError(UNKNOWN_COMMAND)
+    for command in commands:
+        if command.operation in ("refresh", "destroy"):
+            raise pulumi.RunError(
+                f"nothing was changed: `pulumi {command.operation} --run-program` does not show the state to the"
+                " program, which would treat the stack as new; omit --run-program, and unset PULUMI_RUN_PROGRAM"
+            )
 
 
 def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:

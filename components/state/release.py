@@ -3,10 +3,11 @@
 from collections.abc import Sequence
 
 import pulumi
+from talos_stacks.state.cluster import IS_IMPORTED
 
 from talos_stacks.project.release import describe_newer_state, installed_release
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.cluster import IS_IMPORTED
+from talos_stacks.state.deployed import IS_IMPORTED
 from talos_stacks.state.release import WRITTEN_BY, stored_releases
 
 from .saved_plan import planned_release

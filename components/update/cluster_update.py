@@ -7,7 +7,8 @@ import pulumi
 
 from ..machine_secrets import MachineSecrets
 from ..nodes.base import FoundationNetwork
-from .checks import CheckedChange, StateReaders
+from ..state.loader import StateLoader
+from .checks import CheckedChange
 
 if TYPE_CHECKING:
     import pulumiverse_talos as talos
@@ -19,7 +20,7 @@ class ClusterUpdate:
 
     cluster: pulumi.ComponentResource
     change: CheckedChange
-    readers: StateReaders
+    loader: StateLoader
     provider: "talos.Provider"
     network: FoundationNetwork | None
     own_secrets: MachineSecrets | None

@@ -18,7 +18,7 @@ from .shared import SharedResources, config_of
 
 def report_differences(change: CheckedChange, shared: SharedResources) -> None:
     """Report the differences once the configs are generated. The command can read only a stack file's topology."""
-    plan, deployed = change.plan, change.previous.deployed
+    plan, deployed = change.plan, change.deployed
     if not (pulumi.runtime.is_dry_run() and is_report_requested()):
         return
     if topology_output(plan):  # The next report replaces this one, unless a config stays unknown.

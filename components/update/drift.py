@@ -13,12 +13,12 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology import Node
 
-from ..inputs.plan import Plan
+from ..inputs.plan import RenderedStack
 from ..runtime.registry import current_program
 
 
 async def with_drift(
-    stored: DeployedState, state: DeployedState, plan: Plan, replaced: Collection[str]
+    stored: DeployedState, state: DeployedState, plan: RenderedStack, replaced: Collection[str]
 ) -> DeployedState:
     """Add to ``state``, which has caught up with ``stored``, what was changed outside Pulumi.
 
@@ -61,7 +61,7 @@ def _is_part_of_update() -> bool:
     return any(command.operation == "up" for command in invocations(pulumi.get_stack()))
 
 
-def _confirmed_nodes(plan: Plan) -> Collection[str] | None:
+def _confirmed_nodes(plan: RenderedStack) -> Collection[str] | None:
     """Return the nodes whose drift this update may undo, or None for all. A kubeadm migration has no slot for that."""
     stack = pulumi.get_stack()
     if plan.topology.migration or is_partial_update(stack) or option_values("--plan", stack=stack):

@@ -6,12 +6,12 @@ import pulumi
 from pulumi.runtime import settings
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
-from ..inputs.plan import Plan, missing_secrets, validation_error
+from ..inputs.plan import RenderedStack, missing_secrets, validation_error
 from ..runtime.registry import current_program
 from ..runtime.sdk_patches import after_last_step, at_end_of_run, is_inline_program
 
 
-async def open_gateway_ports(plan: Plan) -> None:
+async def open_gateway_ports(plan: RenderedStack) -> None:
     """Open the ports until Pulumi has run its last step, unless a command has. Raises ``pulumi.RunError``."""
     is_unit_test = not isinstance(settings.get_monitor(), ResourceMonitorStub)
     if pulumi.runtime.is_dry_run() or is_unit_test or current_program().instructions.has_managed_port_forwards:

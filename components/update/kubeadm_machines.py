@@ -4,7 +4,6 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
-from talos_stacks.state import StateIndex
 from talos_stacks.state.report import ProgramReport, send
 
 from ..rollout.context import log_progress, resolve_credentials
@@ -15,7 +14,7 @@ async def revert_removals(change: CheckedChange, admin: pulumi.Output[Credential
     """Undo those removals. Call this early in an update, because its drains may need the machines."""
     topology = change.plan.topology
     staying = topology.migration.left if topology.migration else ()
-    state = StateIndex(change.previous.resources)
+    state = change.deployed.resources
     if not staying or not state.only(tokens.SECRETS):  # The first update has nothing to undo.
         return
     from talos_stacks.clients.openstack import Cloud  # these are slow to import

@@ -26,13 +26,13 @@ from ..changes.breaking_changes import find_breakages
 from ..changes.change import StackChange
 from ..changes.observations import Observations
 from ..changes.version_changes import depends_on_pods, nodes_with_new_behavior
-from ..inputs.plan import Plan
+from ..inputs.plan import RenderedStack
 
 T = TypeVar("T")
 _CONCURRENCY = 50
 
 
-async def observe(change: StackChange, plan: Plan, state: StateIndex) -> tuple[StackChange, Plan]:
+async def observe(change: StackChange, plan: RenderedStack, state: StateIndex) -> tuple[StackChange, RenderedStack]:
     """Return the change with its observations, and the plan, in which upgraded nodes keep their old behavior."""
     if not change.state.is_bootstrapped:
         return change, plan
@@ -58,7 +58,7 @@ async def observe(change: StackChange, plan: Plan, state: StateIndex) -> tuple[S
     return replace(change, observed=observed), plan
 
 
-def _render_with_secrets(change: StackChange, plan: Plan, state: StateIndex) -> dict[str, str]:
+def _render_with_secrets(change: StackChange, plan: RenderedStack, state: StateIndex) -> dict[str, str]:
     if "machineSecrets" not in state.outputs(tokens.SECRETS):
         return {}
     values = {key: value for key in plan.secrets if (value := plan.config.get(key)) is not None}
@@ -67,7 +67,7 @@ def _render_with_secrets(change: StackChange, plan: Plan, state: StateIndex) -> 
     bundle = DeployedSecrets.of(state).bundle
     configs = {}
     for _, node in change.control_planes:
-        with suppress(ConfigError):  # `Plan.filled_patches` reports it, without the value.
+        with suppress(ConfigError):  # `RenderedStack.filled_patches` reports it, without the value.
             patches = [resolve_patch_secrets(patch, values) for patch in plan.patches[node.name]]
             configs[node.name] = generate_configuration(generate_args(plan.topology, node, patches, bundle))
     return configs

@@ -8,16 +8,17 @@ from typing import Any
 import pulumi
 
 from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.program_topology import stored_topology
 
 from ..inputs.cluster_args import ClusterArgs
-from ..inputs.plan import Plan, prepare, read_secrets_source
+from ..inputs.plan import RenderedStack, prepare, read_secrets_source
 from ..inputs.project_folder import use_project_folder
 from ..inputs.substitutes import deployed_settings
 from ..inputs.topology_input import load_settings, read_given
 from ..runtime.registry import current_program
 from ..runtime.sdk_patches import require_pulumi_version, resolve_depends_on
-from .checks import Previous, StateReaders, read_previous
+from ..state.loader import StateLoader
 from .own_machines import MachineSteps, check_machines, with_departed
 from .own_parts import with_own_parts
 from .waiting_checks import announce_unknown
@@ -46,43 +47,43 @@ class Planning:
             self.options.depends_on = None
 
     @cached_property
-    def draft(self) -> Plan:
+    def draft(self) -> RenderedStack:
         """The plan with a substitute for every Output."""
         return with_own_parts(self._args.validate(opts=self._opts), self._args.secrets, self._args.images)
 
-    async def finish(self, readers: StateReaders) -> tuple[Plan, Previous]:
+    async def finish(self, loader: StateLoader) -> tuple[RenderedStack, DeployedState]:
         """Wait for the state, for the steps of the program's machines, and for the Outputs."""
-        previous = await read_previous(self.topology, self.secrets_source, readers)
-        given, state = self._given, StateIndex(previous.resources)
+        deployed = await loader.load(self.topology, self.secrets_source)
+        given, state = self._given, deployed.resources
         stored = stored_topology(state)
-        last = stored or deployed_settings(previous.deployed)
-        previous = await self._change_machines(previous, readers, last, state)
+        last = stored or deployed_settings(deployed)
+        deployed = await self._change_machines(deployed, loader, last, state)
         settings = await given.resolve(last)
         secret_sources = await self._config.resolve()
-        values = with_departed(settings.values, stored, previous.deployed)
+        values = with_departed(settings.values, stored, deployed)
         if given.is_plain and values is settings.values:
             plan = self.draft
         else:
             plan = prepare(self._config, topology=values, opts=self._opts, unknown=settings.unknown)
             plan = with_own_parts(plan, self._args.secrets, self._args.images)
-            readers.addresses.use(plan.topology)
+            loader.addresses.use(plan.topology)
         announce_unknown(plan.unknown, self._config.unknown)
         postponed = await resolve_depends_on(self._opts) if self._held and self._opts else ()
         dependencies = {*settings.resources, *secret_sources, *postponed}
-        return replace(plan, dependencies=dependencies, machines=given.machines), previous
+        return replace(plan, dependencies=dependencies, machines=given.machines), deployed
 
     async def _change_machines(
-        self, previous: Previous, readers: StateReaders, last: Mapping[str, Any], state: StateIndex
-    ) -> Previous:
-        given, topology, deployed = self._given, self.topology, previous.deployed
+        self, deployed: DeployedState, loader: StateLoader, last: Mapping[str, Any], state: StateIndex
+    ) -> DeployedState:
+        given, topology = self._given, self.topology
         if self._held and deployed.memberships:
             draft = given.draft(last)
             topology = load_settings(
                 replace(draft, values=with_departed(draft.values, stored_topology(state), deployed))
             )
-            readers.addresses.use(topology)  # The gates reach the nodes as the last update did.
+            loader.addresses.use(topology)  # The gates reach the nodes as the last update did.
         check_machines(given, self._held, topology, state)
         if self._held is None:
-            return previous
+            return deployed
         new = await MachineSteps(given, self._held, topology, deployed, state).run()
-        return replace(previous, deployed=replace(deployed, new_machines=new.replaced, lost_machines=new.gone))
+        return replace(deployed, new_machines=new.replaced, lost_machines=new.gone)

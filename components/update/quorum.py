@@ -14,7 +14,7 @@ from .checks import CheckedChange
 
 async def check_config_reboots(change: CheckedChange, configs: Mapping[str, pulumi.Output[str]]) -> None:
     """Raise ``pulumi.RunError``. A change rule cannot do this, because its configs have placeholders for secrets."""
-    topology, state = change.plan.topology, change.previous.deployed
+    topology, state = change.plan.topology, change.deployed
     if PendingChanges(topology, state).rotations:  # The configs are known only once the rotation has run.
         return
     nodes = rebootable_members(topology, state)
@@ -36,5 +36,5 @@ def check_machine_reboots(change: CheckedChange, growing: Collection[str], power
 def _reject(change: CheckedChange, rebooting: Collection[str], cause: str) -> None:
     """A replacement and a move include the node's other changes."""
     names = set(rebooting) - change.replaced - {move.node.name for move in change.moves}
-    if errors := list(check_reboots(change.plan.topology, change.previous.deployed, names, cause)):
+    if errors := list(check_reboots(change.plan.topology, change.deployed, names, cause)):
         raise validation_error(errors)

@@ -15,7 +15,6 @@ from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.machinery import Bundle
 from talos_stacks.project.program import is_standard_program
 from talos_stacks.project.release import installed_release
-from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import FINISHED
 from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.report import ProgramReport, send
@@ -43,7 +42,7 @@ def with_inputs(change: CheckedChange, bundle: pulumi.Output[Bundle], finished: 
         return {**(value or {}), _INPUTS: await _digest(bundle)}
 
     async def compare() -> Any:
-        stored = StateIndex(change.previous.resources).outputs(tokens.CLUSTER).get(FINISHED) or {}
+        stored = change.deployed.resources.outputs(tokens.CLUSTER).get(FINISHED) or {}
         if stored.get(_INPUTS) == await _digest(bundle) and await _is_settled(change):
             send(ProgramReport(is_settled=True))
         return finished
@@ -68,12 +67,12 @@ async def _digest(bundle: pulumi.Output[Bundle]) -> str:
 async def _is_settled(change: CheckedChange) -> bool:
     from talos_stacks.lifecycle.updates.settled import is_settled  # slow to import
 
-    topology, previous = change.plan.topology, change.previous
-    state = StateIndex(previous.resources)
+    topology, deployed = change.plan.topology, change.deployed
+    state = deployed.resources
     # An update asks the platform for the identities that the state lacks, and powers off retired servers again.
     vms = state.recorded(tokens.PROXMOX_VM).values()
     if not all(recorded_uuid(vm, state) for vm in vms) or any(map(bmc_of, topology.retiring)):
         return False
-    if previous.outage != HostOutage() or not previous.deployed.kubeconfig:
+    if deployed.outage != HostOutage() or not deployed.kubeconfig:
         return False
-    return await is_settled(previous.deployed, topology, admin_candidates(previous.deployed)[0])
+    return await is_settled(deployed, topology, admin_candidates(deployed)[0])

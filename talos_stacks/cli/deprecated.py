@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.state import DeployedCluster, StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 
 
 def replacement_urns(
@@ -17,10 +18,10 @@ def replacement_urns(
 
 
 def is_bootstrapped(resources: backend.Resources) -> bool:
-    """Return `DeployedCluster.is_bootstrapped`."""
-    return DeployedCluster.of(StateIndex(resources)).is_bootstrapped
+    """Return `DeployedState.is_bootstrapped`."""
+    return DeployedState.of(StateIndex(resources)).is_bootstrapped
 
 
 def configured_nodes(resources: backend.Resources) -> set[str]:
-    """Return `DeployedCluster.applied_nodes`."""
-    return set(DeployedCluster.of(StateIndex(resources)).applied_nodes)
+    """Return `DeployedState.nodes.keys()`."""
+    return set(DeployedState.of(StateIndex(resources)).nodes.keys())

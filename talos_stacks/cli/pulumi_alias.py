@@ -11,7 +11,7 @@ def main() -> int:
 
 
 def _load() -> entrypoint.Command:
-    from talos_stacks.pulumi_cli import command
+    from talos_stacks.engine import command
 
     return lambda: command.main(sys.argv[1:])
 

@@ -11,17 +11,15 @@ activity. Operations pass the result of one of the functions below to their ``Re
 import os
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import Enum
-from typing import Protocol
-from typing import Self
-from typing import TypeAlias
-from talos_stacks.core.internal_variables import KEEPS_PROGRESS
+from typing import Protocol, Self, TypeAlias
+
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 
 WARNING_PREFIX = "warning: "
 """Starts a progress line that is a warning."""
+
 
 
 class EventKind(Enum):

@@ -9,31 +9,24 @@ import sys
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+
 from talos_stacks.core.console.wrapping import write_message
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.engine.flags import RUN_PROGRAM
-from talos_stacks.engine.flags import SELECTING_FLAGS
-from talos_stacks.engine.flags import STACK_FLAGS
-from talos_stacks.engine.flags import flag_names
-from talos_stacks.engine.flags import flag_values
-from talos_stacks.engine.flags import values_in_variables
-from talos_stacks.engine.flags import working_folder
+from talos_stacks.engine.flags import (
+    RUN_PROGRAM,
+    SELECTING_FLAGS,
+    STACK_FLAGS,
+    flag_names,
+    flag_values,
+    values_in_variables,
+    working_folder,
+)
 from talos_stacks.engine.lock_holders import require_unlocked
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.passphrase import reject_new_empty_passphrase
-from talos_stacks.engine.recovery import recover
-from talos_stacks.engine.stack import PulumiError
-from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.stack import prepare_launch
-from talos_stacks.engine.stack import project_folder
-from talos_stacks.engine.stack_errors import explain_other_organization
-from talos_stacks.engine.stack_errors import precheck_error
-from talos_stacks.engine.start_guards import is_preview
-from talos_stacks.engine.start_guards import logflow_error
-from talos_stacks.engine.start_guards import uses_deployed_providers
-from talos_stacks.engine.tools import PULUMI
-from talos_stacks.engine.tools import ToolError
-from talos_stacks.engine.tools import ensure_tool
+from talos_stacks.engine.passphrase import ask_for_passphrase, reject_new_empty_passphrase
+from talos_stacks.engine.stack import PulumiError, PulumiStack, prepare_launch, project_folder
+from talos_stacks.engine.stack_errors import explain_other_organization, precheck_error
+from talos_stacks.engine.start_guards import is_preview, logflow_error, uses_deployed_providers
+from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool
 from talos_stacks.engine.tools.checksums import use_project
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")

@@ -1,31 +1,66 @@
 """The deployed cluster according to the Pulumi state. An update reads it before it registers anything (ADR 21)."""
 
-from collections.abc import Iterable, Mapping, Sequence, Set
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable
+from collections.abc import Mapping
+from collections.abc import Sequence
+from collections.abc import Set
+from dataclasses import dataclass
+from dataclasses import field
+from dataclasses import replace
 from functools import cached_property
-from typing import Any, NamedTuple
-
+from typing import Any
+from typing import NamedTuple
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
-from talos_stacks.machinery import Bundle, ConfigError, Configuration, KeyPair
+from talos_stacks.machinery import Bundle
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state import MIGRATED as MIGRATED
-from talos_stacks.state import DeployedCluster, StateIndex, StateResource, reveal, urn_name
-from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes
+from talos_stacks.state import StateIndex
+from talos_stacks.state import StateResource
+from talos_stacks.state import reveal
+from talos_stacks.state import urn_name
+from talos_stacks.state.begun_update import BegunUpdate
+from talos_stacks.state.begun_update import ChangedNodes
 from talos_stacks.state.boot_images import boot_images
 from talos_stacks.state.change_record import ChangeRecord
 from talos_stacks.state.machine_secrets import DeployedSecrets
-from talos_stacks.state.properties import BACK, KINDS, MACHINE
+from talos_stacks.state.properties import BACK
+from talos_stacks.state.properties import KINDS
+from talos_stacks.state.properties import MACHINE
 from talos_stacks.state.rotation import unfinished_rotations
 from talos_stacks.state.zones import machine_zones
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Node
+from talos_stacks.topology import Topology
+from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.release import stored_releases
 
+MIGRATED = "kubeadm"
+"""The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
+_UNKNOWN = "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
+"""What ``--continue-on-error`` stores for an output that comes from a resource that has failed."""
+CONTRACT = "configContract"
+"""The output of ``BringUp`` with the Talos version contract. Releases before 0.8.0 had it in ``contract``."""
+IS_NEW = "isNew"
+"""The output of ``BringUp`` that says that this update, or an unfinished one before it, has started an empty etcd."""
+IS_IMPORTED = "isImported"
+"""The output of ``MachineSecrets`` that keeps the guards of an unfinished import on if ``importFrom`` is removed."""
+FROM_PKI = "fromPki"
+"""The output of ``MachineSecrets`` that says that this stack has generated the Talos CA for a kubeadm PKI."""
+STOP_FOR_EARLIER_RELEASES = {"contract": "v0.8"}
+"""The output of ``BringUp`` that keeps releases before 0.8.0 from updating the stack.
+
+They do not read which release has written a state, and would overwrite the outputs that they do not know, such as the
+stale VMs. But they reject a stack file whose contract differs from this output, and no stack file can have this one.
+"""
 _NO_RESOURCE = StateResource.of({})
 
 
@@ -141,14 +176,59 @@ class Ahead:
         return {*self.configs, *self.releases, *self.addresses}
 
 
-@dataclass(frozen=True)
-class DeployedState(DeployedCluster):
-    """The deployed cluster with what needs the decrypted state: the configs, the versions and the rotations.
+@dataclass(frozen=True, kw_only=True)
+class DeployedState:
+    """The cluster as the last update or refresh left it. It is empty for a new cluster.
 
-    Node names are the keys of all mappings and sets, except for the rotation counters.
+    Node names are the keys of all mappings and sets, except for the rotation counters. In a state that is not
+    decrypted, the configs and all other secrets are empty.
     """
 
+    resources: StateIndex = field(default_factory=StateIndex, repr=False, compare=False)
+    """The entries behind the other fields. A command has all of the stack's, also those outside the cluster."""
     nodes: Mapping[str, AppliedConfig] = field(default_factory=dict)
+    """The nodes that have a machine config in the state."""
+    memberships: Set[str] = frozenset()
+    """The nodes with a Membership, which are drained and reset when they are removed."""
+    replaced_nodes: Set[str] = frozenset()
+    """The nodes whose old machine has left the cluster in a replacement that then failed or was interrupted."""
+    rejoining_nodes: Set[str] = frozenset()
+    """Those of ``replaced_nodes`` whose new machine has a Membership. It may have got its config, unrecorded."""
+    reset_nodes: Set[str] = frozenset()
+    """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
+    machines: Set[str] = frozenset()
+    """The nodes that have a VM."""
+    protected_machines: Set[str] = frozenset()
+    """Those of ``machines`` whose VM is protected."""
+    is_bootstrapped: bool = False
+    """Whether etcd was bootstrapped. ``BringUp`` records this too, because the bootstrap node may be retired."""
+    is_new: bool = False
+    """The output ``IS_NEW``. Only a stack with ``manifests.bootstrapOnly`` records it."""
+    is_migrated: bool = False
+    """Whether the cluster was created by kubeadm, so that this program never bootstrapped it."""
+    bootstrap_address: str = ""
+    """The address of the node on which etcd was bootstrapped."""
+    contract: str = ""
+    """The Talos version contract of the configs. Empty if the state predates this output."""
+    recover_from: str = ""
+    """The value of ``bootstrap.recoverFrom`` in the last update."""
+    import_from: str = ""
+    """The value of ``secrets.importFrom`` in the last update."""
+    architecture: str = ""
+    """The architecture that the nodes were installed for. Empty if the state predates this output."""
+    written_by: tuple[str, ...] = ()
+    """The result of ``stored_releases``."""
+    kubeadm_control_planes: Set[str] = frozenset()
+    """The kubeadm control planes that the last update knew of, including those that were removed."""
+    has_imported_secrets: bool = False
+    """Whether the machine secrets were imported, so that machines of another stack may accept them too.
+
+    Pulumi keeps an import ID only until the next update, so `with_import_of` adds what the stack file says.
+    """
+    is_marked_as_import: bool = False
+    """The output ``IS_IMPORTED``. Unlike an import ID, it shows that the Talos CA was imported too."""
+    is_from_pki: bool = False
+    """Whether this is a new cluster with the CAs of a kubeadm PKI. No other stack's machine has its Talos CA."""
     releases: Mapping[str, InstalledTalos] = field(default_factory=dict)
     """The installed Talos of each node that has a Release."""
     kubernetes: Mapping[str, dict[str, str]] = field(default_factory=dict)
@@ -174,41 +254,54 @@ class DeployedState(DeployedCluster):
     """For each node that has a VM, the provider's error if the creation of that VM failed."""
     machine_zones: Mapping[str, str] = field(default_factory=dict)
     """The zone of each node's machine, on a platform that creates machines in their node's zone."""
-    boot_images: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    boot_images: Mapping[str, str] = field(default_factory=dict)
     """The name of the image that each node's machine was created from, where new machines may get another kind."""
     begun: BegunUpdate = field(default_factory=BegunUpdate, repr=False)
     """What the last update set out to do, if it did not finish."""
     ahead: Ahead = field(default_factory=Ahead)
     """Where the other fields have what the nodes report, in place of what Pulumi has stored."""
-    uninstalled: Set[str] = field(default=frozenset(), kw_only=True)
+    uninstalled: Set[str] = frozenset()
     """The nodes that an unfinished first update has configured, and that are in maintenance mode again."""
     secrets: DeployedSecrets | None = field(default=None, repr=False)
-    """Only commands read this and the next three fields. The program has them as outputs of its resources."""
+    """Only commands read this and the next two fields. The program has them as outputs of its resources."""
     config: Mapping[str, str] = field(default_factory=dict, repr=False)
     """The decrypted secrets in the stack's config, by key."""
     admin_kubeconfig: str = field(default="", repr=False)
     """The kubeconfig from the last update."""
-    resources: StateIndex | None = field(default=None, repr=False, compare=False, kw_only=True)
-    """All resources of the stack, also those outside the cluster."""
-    secret_origins: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    secret_origins: Mapping[str, str] = field(default_factory=dict)
     """The manifest that each Secret of a chart or folder was split from, by ``namespace/name``."""
-    record: ChangeRecord = field(default_factory=ChangeRecord, kw_only=True)
+    record: ChangeRecord = field(default_factory=ChangeRecord)
     """What updates have remembered about earlier changes."""
-    own_machines: Set[str] = field(default=frozenset(), kw_only=True)
+    own_machines: Set[str] = frozenset()
     """The members whose machines the user's program has created."""
-    new_machines: Set[str] = field(default=frozenset(), kw_only=True)
+    new_machines: Set[str] = frozenset()
     """The members for which the user's program has created another machine. Only an update knows them."""
-    lost_machines: Set[str] = field(default=frozenset(), kw_only=True)
+    lost_machines: Set[str] = frozenset()
     """Those of ``new_machines`` whose old machine no longer exists."""
+    outage: HostOutage = field(default_factory=HostOutage)
+    """What the platform's offline hosts mean for the machines. Only an update knows this and the next two fields."""
+    needs_secrets_import: bool = False
+    """Whether the update imports the machine secrets."""
+    has_renewed_certificate: bool = False
+    """Whether a state migration has just renewed a client certificate."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
-        """Read the state of ``BringUp`` and its children. ``platform`` is the state of ``Cluster``, with the VMs."""
-        departures = state.recorded(tokens.DEPARTURE)
-        kubeconfig, rotated = state.only(tokens.KUBECONFIG), state.only(tokens.ROTATED_SECRETS)
-        memberships = state.recorded(tokens.MEMBERSHIP)
+        """Read a state. ``platform`` is that of ``Cluster``, if ``state`` has only ``BringUp`` and its children."""
+        resources = platform or state
+        state = state.cluster
         cluster = platform or state
+        departures, memberships = state.recorded(tokens.DEPARTURE), state.recorded(tokens.MEMBERSHIP)
+        kubeconfig, rotated = state.only(tokens.KUBECONFIG), state.only(tokens.ROTATED_SECRETS)
+        facts, bootstrap = state.outputs(tokens.BRING_UP), state.only(tokens.BOOTSTRAP)
+        secrets = cluster.only(tokens.SECRETS)
+        marks = cluster.outputs(tokens.MACHINE_SECRETS) if secrets else {}
+        is_marked, is_from_pki = marks.get(IS_IMPORTED) is True, marks.get(FROM_PKI) is True
+        left = frozenset(name for name, item in memberships.items() if item.is_pending_replacement)
+        rejoining = _rejoining_nodes(state)
+        is_recorded = facts.get("bootstrap", _UNKNOWN) != _UNKNOWN or kubeconfig is not None
         return cls(
+            resources=resources,
             nodes={name: AppliedConfig.of(item) for name, item in state.recorded(tokens.CONFIGURATION_APPLY).items()},
             releases={
                 name: InstalledTalos(_string(item.output("version")), _string(item.output("schematic")))
@@ -237,7 +330,30 @@ class DeployedState(DeployedCluster):
             started_rotations=_rotation_counts({**rotated.outputs, **rotated.inputs} if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
             rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],
-            **vars(DeployedCluster.of(state, platform)),
+            memberships=frozenset(memberships),
+            replaced_nodes=left | rejoining,
+            rejoining_nodes=rejoining,
+            reset_nodes=frozenset(name for name, item in memberships.items() if item.outputs.get("stage")),
+            machines=frozenset(cluster.machines),
+            protected_machines=frozenset(name for name, machine in cluster.machines.items() if machine.is_protected),
+            is_bootstrapped=is_recorded or any(item.type == tokens.BOOTSTRAP for item in state),
+            is_new=facts.get(IS_NEW) is True,
+            is_migrated=facts.get("bootstrap") == MIGRATED,
+            bootstrap_address=(bootstrap.input("node") or "") if bootstrap else "",
+            contract=facts.get(CONTRACT) or facts.get("contract", ""),
+            recover_from=facts.get("recoverFrom", ""),
+            import_from=facts.get("importFrom", ""),
+            architecture=facts.get("architecture", ""),
+            written_by=stored_releases(cluster),
+            kubeadm_control_planes=frozenset(
+                node["node"]
+                for item in (*memberships.values(), *departures.values())
+                for node in item.inputs.get("controlPlanes") or ()
+                if node.get("kubeadm")
+            ),
+            has_imported_secrets=secrets is not None and (secrets.is_imported or is_marked) and not is_from_pki,
+            is_marked_as_import=is_marked,
+            is_from_pki=is_from_pki,
         )
 
     def with_import_of(self, topology: Topology, *, is_pki: bool = False) -> "DeployedState":
@@ -310,9 +426,17 @@ class DeployedState(DeployedCluster):
         return sorted(self.kubeadm_control_planes - self.removed_kubeadm_nodes)
 
     @property
+    def is_import_unfinished(self) -> bool:
+        """Whether the stack has imported its secrets, and has yet to record the cluster's bootstrap.
+
+        The kubeconfig would be no evidence, because an interrupted destroy deletes it first.
+        """
+        return self.has_imported_secrets and not self.is_bootstrapped and not self.kubeadm_control_planes
+
+    @property
     def unclaimed(self) -> frozenset[str]:
         """The nodes that an unfinished import has not configured. Their machines may belong to another stack."""
-        return self.unclaimed_nodes(self.nodes.keys())
+        return frozenset(self.memberships - self.nodes.keys()) if self.is_import_unfinished else frozenset()
 
     @cached_property
     def locations(self) -> Mapping[str, str]:
@@ -385,6 +509,16 @@ class DeployedState(DeployedCluster):
         if name not in self.nodes:
             return {}
         return self.kubernetes.get(name) or kubernetes_images(self.nodes[name].text)
+
+
+def _rejoining_nodes(state: StateIndex) -> frozenset[str]:
+    """Pulumi may also delete a ConfigurationApply before the old Membership, whose node is then still a member."""
+    applies = state.recorded(tokens.CONFIGURATION_APPLY)
+    names = set()
+    for name, membership in state.existing(tokens.MEMBERSHIP).items():
+        if name in applies and applies[name].is_pending_replacement and applies[name].is_older_than(membership):
+            names.add(name)
+    return frozenset(names)
 
 
 def _rotation_counts(properties: Mapping[str, Any]) -> dict[str, int]:

@@ -21,8 +21,9 @@ class StateIndex:
     """
 
     def __init__(self, entries: Iterable[Resource] = ()) -> None:
-        self._entries = tuple(entries)
-        self._resources = tuple(map(StateResource.of, self._entries))
+        self.entries = tuple(entries)
+        """The resources as Pulumi has written them."""
+        self._resources = tuple(map(StateResource.of, self.entries))
         self._recorded: dict[str, dict[str, StateResource]] = {}
         for resource in self._resources:
             for key in () if resource.is_superseded else (resource.type, resource.kind):
@@ -97,16 +98,16 @@ class StateIndex:
         """Return the entries for the result of a state migration. Pulumi does not allow migrating a provider."""
         return [
             entry if resource.type.startswith(tokens.PROVIDER_PREFIX) else replace_strings(entry, replacements)
-            for entry, resource in zip(self._entries, self, strict=True)
+            for entry, resource in zip(self.entries, self, strict=True)
         ]
 
     def without(self, is_removed: Callable[[StateResource], bool]) -> list[Resource]:
         """Return the entries for a state that lacks some resources, and every dependency on them."""
         removed = {resource.urn for resource in self if is_removed(resource)}
-        return [_without_dependencies(entry, removed) for entry in self._entries if entry["urn"] not in removed]
+        return [_without_dependencies(entry, removed) for entry in self.entries if entry["urn"] not in removed]
 
     def _where(self, is_kept: Callable[[StateResource], bool]) -> "StateIndex":
-        return StateIndex(entry for entry, resource in zip(self._entries, self, strict=True) if is_kept(resource))
+        return StateIndex(entry for entry, resource in zip(self.entries, self, strict=True) if is_kept(resource))
 
 
 def _without_dependencies(entry: Resource, removed: Collection[str]) -> Resource:

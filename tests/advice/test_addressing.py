@@ -2,11 +2,11 @@
 
 import ast
 import re
+
 import pytest
+
 from talos_stacks.core.console.hints import STACK_COMMANDS
-from tests.advice.collection import VALUE
-from tests.advice.collection import Text
-from tests.advice.collection import strings_in
+from tests.advice.collection import VALUE, Text, strings_in
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow

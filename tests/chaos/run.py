@@ -275,7 +275,6 @@ def with_record(state: DeployedState, record: State) -> DeployedState:
         releases={
             name: InstalledTalos(*entry["release"].split()) for name, entry in record.items() if "release" in entry
         },
-        applied_nodes=frozenset(configured),
         memberships=frozenset(record),
         member_addresses={name: entry["address"] for name, entry in record.items()},
         member_roles={name: entry["role"] for name, entry in record.items()},

@@ -2,29 +2,23 @@
 
 import json
 from dataclasses import replace
+
 import pytest
 from markdown_it import MarkdownIt
-from talos_stacks.cli.commands.preview import all_stacks
-from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview import text
+
+from talos_stacks.cli.commands.preview import all_stacks, markdown, text
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import fingerprint
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.cli.output.html_report import Page
-from talos_stacks.cli.output.html_report import html
+from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.engine.erasure.erasures import Erasure
-from talos_stacks.engine.saved_plans.plans import pulumi_command
-from talos_stacks.engine.stack import PulumiError
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.state.report.machines import Disk
-from talos_stacks.state.report.machines import MachineChange
-from talos_stacks.state.report.machines import ReportedVm
+from talos_stacks.state.report.machines import Disk, MachineChange, ReportedVm
 from tests.cli.many_stacks.support import write_stacks
-from tests.cli.updates import fake_updates
-from tests.cli.updates import step
+from tests.cli.updates import fake_updates, step
 from tests.docs.outputs import assert_documented
 from tests.reports import fake_report
 

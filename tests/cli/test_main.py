@@ -3,15 +3,15 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+
 import pytest
-from talos_stacks.cli.command_table import COMMAND_GROUPS
-from talos_stacks.cli.command_table import COMMANDS
-from talos_stacks.cli.main import _parse_arguments
-from talos_stacks.cli.main import parser
+
+from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
+from talos_stacks.cli.main import _parse_arguments, parser
 from tests.checkout import VERSION
-from tests.cli.support import ROOT
-from tests.cli.support import Run
+from tests.cli.support import ROOT, Run
 from tests.versions import CONTRACT
+
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_command_has_help_with_examples_and_exit_codes(name: str, run: Run) -> None:

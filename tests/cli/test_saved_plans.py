@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.internal_variables import CONFIRMED_ERASURES, UNREACHABLE_VMS
-from talos_stacks.pulumi_cli.migrations import migrate
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_cli.update_preview import preview_update
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.core import tokens
+from talos_stacks.core.internal_variables import CONFIRMED_ERASURES, UNREACHABLE_VMS
+from talos_stacks.engine.migrations import migrate
+from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.update_preview import preview_update
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
-from tests.pulumi_state.replacement import release
 from tests.reports import fake_report
+from tests.state.replacement import release
 
 pytestmark = pytest.mark.slow
 
@@ -134,7 +134,9 @@ def test_steps_without_an_origin_are_rejected_after_a_change(run, updates, fake_
         with Path(file).open("a") as edited:
             edited.write(text)
     code, _, err = run(*APPLY)
-    assert (code, updates.options) == (1, []) and f"nothing was applied. Save a new plan {reason}" in " ".join(err.split())
+    assert (code, updates.options) == (1, []) and f"nothing was applied. Save a new plan {reason}" in " ".join(
+        err.split()
+    )
 
 
 def test_erasures_are_those_of_the_state_that_the_refresh_has_saved(run, updates, fake_pulumi, monkeypatch):
@@ -148,7 +150,7 @@ def test_erasures_are_those_of_the_state_that_the_refresh_has_saved(run, updates
 
     store(fake_pulumi, FAILED)
     run(*PLAN)
-    monkeypatch.setattr("talos_stacks.pulumi_cli.provider_credentials.credentials.store_credentials", store_credentials)
+    monkeypatch.setattr("talos_stacks.engine.provider_credentials.credentials.store_credentials", store_credentials)
     code, _, err = run(*APPLY)
     assert (code, updates.options) == (1, []) and "w-2" in err
 

@@ -4,15 +4,15 @@ import json
 import re
 from pathlib import Path
 from unittest.mock import Mock
+
 import pytest
+
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine import command as wrapper
-from talos_stacks.engine.saved_plans.plans import pulumi_command
 from talos_stacks.state.secrets import SIGNATURE_KEY
 from tests.cli.many_stacks.support import write_stacks
-from tests.cli.updates import fake_updates
-from tests.cli.updates import step
+from tests.cli.updates import fake_updates, step
 from tests.reports import fake_report
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,7 @@ from unittest.mock import patch
 
 import yaml
 
-from components.state.previous import PreviousState
+from components.state.previous import StateReader
 from components.state.retained_components import BARE_METAL_NODE, MACHINE_CONFIG
 from talos_stacks.cli.main import main, parser
 from talos_stacks.machineconfig.checks import CHECKS
@@ -24,6 +24,7 @@ from talos_stacks.topology.schema import stack_schema
 from tests.checkout import ROOT
 from tests.compatibility.pins import json_keys, pinned
 from tests.components.mocked import requests
+from tests.components.stored_state import reading
 from tests.versions import CONTRACT_1_13
 
 _SECRETS = {
@@ -93,7 +94,7 @@ def urns():
             for urn in pinned("urns")
             if urn.startswith(f"urn:pulumi:{stack}::") and urn_type(urn) in (BARE_METAL_NODE, MACHINE_CONFIG)
         ]
-        with patch.object(PreviousState, "resources", state):
+        with patch.object(StateReader, "read_during", reading(state)):
             registered = requests(cluster, foundation=foundation, secrets=secrets, preview=True)
             if cluster and cluster["platform"]["kind"] == "scaleway":  # Existing Instances keep this image.
                 cluster["platform"]["bootImage"] = "scaleway"

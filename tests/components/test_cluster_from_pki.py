@@ -13,7 +13,7 @@ from talos_stacks.components.bring_up_steps import BringUpSteps
 from talos_stacks.components.inputs.imported_pki import require_stored_pki
 from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 from talos_stacks.components.rollout import kubeadm_admins
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 from talos_stacks.components.update.unfinished_update import StoredUpdate
 
 from talos_stacks import Cluster, ClusterArgs, MachineSecrets, MachineSecretsArgs
@@ -30,6 +30,7 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.components.mocked import run_program
 from tests.components.options import cluster
+from tests.components.stored_state import reading
 from tests.e2e.support.small import small_cluster
 from tests.migration.kubeadm import fake_pki
 
@@ -114,7 +115,7 @@ def test_update_that_was_killed_before_it_marked_its_secrets_resumes():
 def test_resumed_first_update_does_not_start_with_another_ca_than_that_of_the_pki(monkeypatch):
     outputs = {"machineSecrets": to_properties(generate_secrets("v1.6"))}
     entry = {"urn": f"urn:pulumi:a::b::{tokens.SECRETS}::c", "type": tokens.SECRETS, "outputs": outputs}
-    monkeypatch.setattr(PreviousState, "resources", [entry])
+    monkeypatch.setattr(StateReader, "read_during", reading([entry]))
     secrets = {"talos-stacks:machineSecrets": pack(pki())}
     assert "another ca.crt" in rejection(lambda: Cluster("mine", ClusterArgs(STACK)), secrets=secrets)
     source = secrets_source(TOPOLOGY, Path(), {"machineSecrets": pack(pki())})
@@ -210,7 +211,7 @@ def test_program_passes_a_pki_that_counts_as_in_the_stack_file(form, tmp_path, l
             "outputs": secret_files(),
             "one output": pulumi.Output.secret(pki()),
         }
-        assert own_cluster(forms[form])._update.change.previous.deployed.is_from_pki
+        assert own_cluster(forms[form])._update.change.deployed.is_from_pki
 
     path = run_program(program, preview=True).requests["Secrets", "own"].importId
     assert path.startswith("/proc/") or Path(path).is_fifo()

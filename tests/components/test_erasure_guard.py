@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pulumi
 import pytest
 from talos_stacks.components.nodes.erasures import ErasureGuard
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
@@ -14,6 +14,7 @@ from talos_stacks.engine import invocation
 from talos_stacks.state import StateResource, urn_name
 from talos_stacks.state.erasures import storage_key
 from tests.components.mocked import requests
+from tests.components.stored_state import reading
 from tests.e2e.support.small import small_cluster
 from tests.state.entries import resource
 
@@ -72,7 +73,7 @@ def update(state, declared, **options):
 
 
 def test_program_fails_unless_it_keeps_an_unlisted_volume_or_the_plan_lists_it(confirm, monkeypatch):
-    monkeypatch.setattr(PreviousState, "resources", [VOLUME, VM])
+    monkeypatch.setattr(StateReader, "read_during", reading([VOLUME, VM]))
     options = {"secrets": {"openstackSecret": "secret"}, "preview": True}
     with pytest.raises(pulumi.RunError, match="id-data"):
         requests(small_cluster("openstack"), **options)

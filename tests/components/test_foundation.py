@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 import pytest
 from talos_stacks.components.stack import assemble
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 
 from tests.components.mocked import Request, plain, registered, requests, run_program
 from tests.components.scaleway import SECRETS, of_kind, outputs
@@ -129,7 +129,7 @@ def test_failed_update_of_a_foundation_needs_a_refresh(monkeypatch: pytest.Monke
     kind = "scaleway:databases/instance:Instance"
     urn = f"urn:pulumi:staging::talos-stacks::{kind}::database"
     failed = {"urn": urn, "type": kind, "initErrors": [f"updating {urn}: 1 error occurred:\n\t* over quota\n\n"]}
-    monkeypatch.setattr(PreviousState, "resources", [failed])
+    monkeypatch.setattr(StateReader, "resources", [failed])
     with pytest.raises(pulumi.RunError, match="Instance database: over quota\nfix the cause"):
         registered(None, foundation=staging(), secrets=SECRETS)
 
@@ -137,7 +137,7 @@ def test_failed_update_of_a_foundation_needs_a_refresh(monkeypatch: pytest.Monke
 def test_other_postgresql_version_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     kind = "scaleway:databases/instance:Instance"
     instance = {"urn": f"urn:pulumi:staging::talos-stacks::{kind}::instance", "type": kind}
-    monkeypatch.setattr(PreviousState, "resources", [instance | {"outputs": {"engine": "PostgreSQL-16"}}])
+    monkeypatch.setattr(StateReader, "resources", [instance | {"outputs": {"engine": "PostgreSQL-16"}}])
     requests(None, foundation=staging(), secrets=SECRETS, preview=True)
     newer = staging(lambda raw: raw["database"].update(postgresql=17))
     with pytest.raises(pulumi.RunError, match=r"database.postgresql: 17 differs from the database's version 16"):
@@ -168,7 +168,7 @@ def test_preview_hides_database_address_that_changes(stored, address, is_known, 
     kind = "scaleway:databases/instance:Instance"
     inputs = {"privateNetwork": {"pnId": "fr-par/network-id", **stored}}
     instance = {"urn": f"urn:pulumi:staging::talos-stacks::{kind}::instance", "type": kind, "inputs": inputs}
-    monkeypatch.setattr(PreviousState, "resources", [instance])
+    monkeypatch.setattr(StateReader, "resources", [instance])
     raw = staging(lambda raw: raw["database"].update({"address": address} if address else {}))
 
     async def program():

@@ -7,7 +7,7 @@ from functools import cache
 import httpx
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
@@ -62,7 +62,7 @@ def state(monkeypatch):
             "replacementTrigger": request.replacement_trigger.string_value,
         }
     entries["Guard", "guard"]["outputs"]["gateway"] = f"fr-par/{ID}"
-    monkeypatch.setattr(PreviousState, "resources", entries.values())
+    monkeypatch.setattr(StateReader, "resources", entries.values())
     return entries
 
 

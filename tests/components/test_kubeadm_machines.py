@@ -53,7 +53,7 @@ def update(memory, monkeypatch):
         config = Mock(require_secret=lambda _: pulumi.Output.secret(CREDENTIAL["secret"]))
         change = Mock(
             plan=SimpleNamespace(topology=topology, config=config),
-            previous=SimpleNamespace(resources=state, deployed=DeployedState()),
+            deployed=DeployedState(resources=StateIndex(state)),
             module=PLATFORMS[topology.platform.kind](),
         )
         shared = AsyncMock(credentials=pulumi.Output.from_input(memory.credentials))

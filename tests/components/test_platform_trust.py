@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.core.internal_variables import CHECK_DELETION
 from talos_stacks.platforms.trust import TRUST_PLATFORM, PlatformApi, check_platform_trust
@@ -14,6 +14,7 @@ from talos_stacks.topology import load
 from tests.cli.doctor_platforms.support import diagnose, problems
 from tests.components.mocked import requests
 from tests.components.platforms.sites import SECRETS
+from tests.components.stored_state import reading
 from tests.e2e.support.small import small_cluster
 
 OLD, NEW = "https://old.example.net", "https://new.example.net"
@@ -60,7 +61,7 @@ def test_another_platform_needs_confirmation_but_a_new_stack_does_not(kind: str)
 
 
 def test_program_stops_before_it_creates_a_provider(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(PreviousState, "resources", state(kind))
+    monkeypatch.setattr(StateReader, "read_during", reading(state(kind)))
     monkeypatch.setattr("talos_stacks.components.cluster_base.secrets_args", Mock(side_effect=AssertionError))
     with pytest.raises(
         pulumi.RunError, match=f"{NEW} would receive the platform's credential, but the state has {OLD}"
@@ -70,7 +71,7 @@ def test_program_stops_before_it_creates_a_provider(kind: str, monkeypatch: pyte
 
 def test_deletion_check_of_destroy_uses_the_settings_in_the_state(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(CHECK_DELETION, "yes")
-    monkeypatch.setattr(PreviousState, "resources", state(kind))
+    monkeypatch.setattr(StateReader, "read_during", reading(state(kind)))
     monkeypatch.setattr(
         "talos_stacks.components.cluster_base.secrets_args", shared := Mock(side_effect=pulumi.RunError)
     )

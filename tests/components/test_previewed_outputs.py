@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.components.outputs.kubernetes_providers import guard_kubeconfig
 from talos_stacks.components.outputs.unknown import NewCredentials, new_cas
 from talos_stacks.components.state.cert_renewal import CertRenewal
-from talos_stacks.components.state.previous import PreviousState, StateReader
+from talos_stacks.components.state.previous import StateReader
 from talos_stacks.components.testing.mocks import _machine_secrets
 
 from talos_stacks import Cluster, ClusterArgs
@@ -21,6 +21,7 @@ from talos_stacks.topology import load
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
 from tests.components.mocked import KUBECONFIG, Mocks, run_program
+from tests.components.stored_state import reading
 from tests.e2e.support.small import small_cluster
 
 pytestmark = pytest.mark.slow
@@ -157,7 +158,9 @@ def test_update_stops_before_it_begins_a_change_that_replaces_a_provider(change,
     state = deployed_resources(make_plan(topology, patches=ROOT / "patches"))
     monkeypatch.setattr(StateReader, "resources", state)
     secrets = {"urn": f"urn:a::b::{tokens.CLUSTER}${tokens.SECRETS}::c", "type": tokens.SECRETS, "outputs": {"id": "c"}}
-    monkeypatch.setattr(PreviousState, "resources", [STATE[0] | {"outputs": {"kubeconfig": kubeconfig}}, secrets])
+    monkeypatch.setattr(
+        StateReader, "read_during", reading([STATE[0] | {"outputs": {"kubeconfig": kubeconfig}}, secrets])
+    )
     deploy_providers(monkeypatch)
     if change == "rotation":
         topology["secrets"]["rotations"] = {"kubernetes": 1}

@@ -20,6 +20,7 @@ from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import COMMAND, CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.updates.settled import is_settled
 from talos_stacks.project import DATA
+from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import FINISHED, BegunUpdate, Targets
 from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.report.file import start_report
@@ -80,8 +81,7 @@ async def test_only_the_inputs_of_the_last_whole_update_need_no_other(difference
     program = ProgramRegistry(inputs={"a patch=1"}, instructions=Instructions.from_environment())
     program.instructions = replace(program.instructions, precedes_update=True)
     deployed = replace(STATE, kubeconfig=("urn", "server"), rotated_talos_cas=[AUTHORITY])
-    previous = SimpleNamespace(resources=[], deployed=deployed, outage=HostOutage())
-    change = SimpleNamespace(plan=PLAN, previous=previous)
+    change = SimpleNamespace(plan=PLAN, deployed=deployed)
     bundle = pulumi.Output.from_input(SimpleNamespace(os=AUTHORITY))
     request_report(tmp_path, monkeypatch)
     start_report()
@@ -96,9 +96,8 @@ async def test_only_the_inputs_of_the_last_whole_update_need_no_other(difference
 
     stored = await run(is_preview=False)
     assert stored["id"] == "a"
-    previous.resources = [
-        {"urn": f"urn::p::{tokens.CLUSTER}::a", "type": tokens.CLUSTER, "outputs": {FINISHED: stored}}
-    ]
+    cluster = {"urn": f"urn::p::{tokens.CLUSTER}::a", "type": tokens.CLUSTER, "outputs": {FINISHED: stored}}
+    change.deployed = replace(deployed, resources=StateIndex([cluster]))
     monkeypatch.setattr(settled, "is_partial_update", lambda _: False)
     if difference == "inputs":
         program.inputs = {"a patch=2"}
@@ -107,6 +106,6 @@ async def test_only_the_inputs_of_the_last_whole_update_need_no_other(difference
     elif difference == "program":
         (tmp_path / "__main__.py").write_text("import os")
     elif difference == "outage":
-        previous.outage = HostOutage(offline=["pve1"])
+        change.deployed = replace(change.deployed, outage=HostOutage(offline=["pve1"]))
     await run(is_preview=True)
     assert reported().is_settled is (not difference)

@@ -1,12 +1,12 @@
 """Progress events survive their way through Pulumi as text."""
 
 from types import SimpleNamespace
+
 import pytest
+
 from talos_stacks.core import progress
-from talos_stacks.core.internal_variables import KEEPS_PROGRESS
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
-from talos_stacks.core.progress import EventKind
-from talos_stacks.core.progress import ProgressEvent
+from talos_stacks.core.progress import EventKind, ProgressEvent
 
 NODES = [("w1", ""), ("w-1.example.net", "10.0.0.1"), ("w1", "fd00::1"), ("note", "10.0.0.1")]
 DETAILS = ["etcd", "2 pods: a/b (c); next: d", "a revert after 60 s", "two\nlines", "the warning: x"]

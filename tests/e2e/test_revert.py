@@ -2,19 +2,16 @@
 
 import json
 from collections.abc import Iterator
+
 import pytest
+
 from talos_stacks.simulator import control
 from talos_stacks.simulator.rehearsal.replay import History
 from tests.docs.outputs import assert_documented
-from tests.e2e.support.killing import Progress
-from tests.e2e.support.killing import kill_and_recover
-from tests.e2e.support.killing import kill_when
-from tests.e2e.support.killing import recover
+from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.talos_api import read_machines
-from tests.versions import NEXT_KUBERNETES_PATCH
-from tests.versions import NEXT_TALOS_PATCH
-import sys
+from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH
 
 pytestmark = pytest.mark.stack
 

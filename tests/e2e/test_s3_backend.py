@@ -8,17 +8,14 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+
 import pytest
+
 from talos_stacks.engine.tools import ensure_tool
 from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.tools import VERSITYGW
-from tests.e2e.support.killing import background_up
-from tests.e2e.support.killing import kill_when
-from tests.e2e.support.killing import lock_holder
-from tests.e2e.support.killing import locks
-from tests.e2e.support.killing import state_file
-from tests.e2e.support.rehearsal import LONGEST_RUN
-from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.killing import background_up, kill_when, lock_holder, locks, state_file
+from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
 from tests.e2e.support.small import small_cluster
 from tests.waiting import eventually
 

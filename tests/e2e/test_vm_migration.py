@@ -2,9 +2,9 @@
 
 import pytest
 import yaml
+
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.e2e.support.small import small_cluster
-import sys
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 

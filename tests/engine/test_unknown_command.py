@@ -16,10 +16,10 @@ PROGRAM = f"""
 import sys
 sys.path.insert(0, {str(ROOT)!r})
 import pulumi
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import require_state_migrations
 from talos_stacks.engine.replace_targets import replace_targets
 
-PreviousState()
+require_state_migrations()
 pulumi.log.info(f"targets: {{replace_targets()}}")
 """
 HIDING_HOST = f"""
@@ -52,6 +52,6 @@ def test_inline_program_does_not_take_an_outer_pulumi_for_its_own(monkeypatch):
     monkeypatch.setattr(pulumi, "get_root_directory", lambda: "")
     monkeypatch.setattr(previous, "invocations", lambda _: commands)
     with pytest.raises(pulumi.RunError, match="cannot be found"):
-        previous.PreviousState()
+        previous.require_state_migrations()
     commands[0] = Invocation(["up", "--client=127.0.0.1:40000"], None)
-    assert previous.PreviousState().resources == ()
+    previous.require_state_migrations()

@@ -3,7 +3,8 @@
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.state import DeployedCluster, StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.leftovers import Leftovers
 from tests.state.replacement import UNFINISHED, apply, entry, membership, release, vm
 
@@ -72,5 +73,5 @@ def test_other_states_are_left_alone(resources):
 
 @pytest.mark.parametrize(("minute", "has_left"), [(2, False), (11, True)])
 def test_node_with_a_new_membership_is_still_being_replaced_until_it_has_its_config(minute, has_left):
-    cluster = DeployedCluster.of(StateIndex([membership(minute), apply(4, **DELETED)]))
+    cluster = DeployedState.of(StateIndex([membership(minute), apply(4, **DELETED)]))
     assert cluster.replaced_nodes == cluster.rejoining_nodes == ({"w-1"} if has_left else set())

@@ -1,14 +1,13 @@
 """The model of the Pulumi state."""
 
 from dataclasses import FrozenInstanceError
-
 import pytest
 from pulumi.runtime import rpc
 from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
-
 from talos_stacks.core import tokens
 from talos_stacks.platforms.checks import Access
-from talos_stacks.state import DeployedCluster, StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 
 VM = "proxmoxve:index/vmLegacy:VmLegacy"
 
@@ -40,17 +39,17 @@ def test_bootstrap_outside_of_the_cluster_component_does_not_count():
     def entry(*types):
         return {"urn": f"urn:pulumi:a::b::{'$'.join(types)}::c", "type": types[-1]}
 
-    assert not DeployedCluster.of(StateIndex([entry(tokens.CLUSTER), entry(tokens.BOOTSTRAP)])).is_bootstrapped
+    assert not DeployedState.of(StateIndex([entry(tokens.CLUSTER), entry(tokens.BOOTSTRAP)])).is_bootstrapped
     inside = [entry(tokens.CLUSTER), entry(tokens.CLUSTER, tokens.BOOTSTRAP)]
-    assert DeployedCluster.of(StateIndex(inside)).is_bootstrapped
+    assert DeployedState.of(StateIndex(inside)).is_bootstrapped
 
 
 @pytest.mark.parametrize(("recorded", "counts"), [("machine_bootstrap", True), (rpc.UNKNOWN, False)])
 def test_bootstrap_that_has_failed_with_continue_on_error_does_not_count(recorded, counts):
     entry = {"urn": f"urn:pulumi:a::b::{tokens.BRING_UP}::c", "type": tokens.BRING_UP}
-    assert DeployedCluster.of(StateIndex([entry | {"outputs": {"bootstrap": recorded}}])).is_bootstrapped is counts
+    assert DeployedState.of(StateIndex([entry | {"outputs": {"bootstrap": recorded}}])).is_bootstrapped is counts
 
 
 def test_deployed_cluster_is_immutable():
     with pytest.raises(FrozenInstanceError):
-        DeployedCluster().is_bootstrapped = True
+        DeployedState().is_bootstrapped = True

@@ -2,21 +2,15 @@
 
 import argparse
 import re
-from collections.abc import Iterable
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
+
 from talos_stacks.cli import main
-from talos_stacks.cli.command_table import COMMAND_GROUPS
-from talos_stacks.cli.command_table import GROUP_PAGES
-from talos_stacks.engine.recovery import recover
-from talos_stacks.engine.saved_plans import plans
+from talos_stacks.cli.command_table import COMMAND_GROUPS, GROUP_PAGES
 from talos_stacks.engine.tools import PULUMI
 from tools import ROOT
-from tools.docs.formatting import link_to
-from tools.docs.formatting import sentence
-from tools.docs.formatting import table
-from tools.docs.help_text import help_blocks
-from tools.docs.help_text import subcommands
+from tools.docs.formatting import link_to, sentence, table
+from tools.docs.help_text import help_blocks, subcommands
 
 PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/commands/new/project/Makefile", ROOT / "stacks.mk")
 CHECKOUT_MAKEFILE = ROOT / "Makefile"

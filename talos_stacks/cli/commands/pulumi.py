@@ -1,13 +1,10 @@
 """`talos-stacks pulumi`: run the Pulumi that talos-stacks uses."""
 
 import argparse
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
+
+from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.environment import restore_environment
-from talos_stacks.core.organization import StackName
-from talos_stacks.core.organization import use_organization
 from talos_stacks.engine import command
-from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.project import find_project
 from talos_stacks.project.manual import restore_manual
 

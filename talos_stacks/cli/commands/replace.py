@@ -17,7 +17,8 @@ from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import WITHOUT_ETCD
-from talos_stacks.state import DeployedCluster, StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster
 
 _ABOUT = """Erase a node's machine, including its local data, and give the node a new one with the same name and
@@ -58,7 +59,7 @@ def run(options: argparse.Namespace) -> int:
     unfinished_since = marker.unfinished_since()
     if unfinished_since is None:  # Otherwise the replacement may have deleted all that the node had in the state.
         _require_in_state(stack, state, node)
-    deployed = DeployedCluster.of(state)
+    deployed = DeployedState.of(state)
     if not deployed.is_bootstrapped:
         environment |= _before_bootstrap(stack, deployed)
 
@@ -86,10 +87,10 @@ def _require_in_state(stack: StackFile, state: StateIndex, node: str) -> None:
         raise CliError(f"node {node} is not in the state of {stack.name}; {hint}")
 
 
-def _before_bootstrap(stack: StackFile, deployed: DeployedCluster) -> dict[str, str]:
+def _before_bootstrap(stack: StackFile, deployed: DeployedState) -> dict[str, str]:
     """Return the environment that keeps the removal from waiting for the etcd of a VM that never booted."""
     from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
     from talos_stacks.state.blank_machines import blank_machines
 
     topology = load_topology(with_program_topology(stack))
-    return {WITHOUT_ETCD: " ".join(blank_machines(topology, deployed.applied_nodes))}
+    return {WITHOUT_ETCD: " ".join(blank_machines(topology, deployed.nodes.keys()))}

@@ -16,7 +16,7 @@ def revert_removals(context: ClusterContext, report: Report, resetting: Node | N
         return
     revert = RemovalRevert(context.topology, context.credentials, report)
     state = context.state
-    if state and state.resources is not None:
+    if state and state.resources:
         cloud = pool_login(context.topology, state.config.get("openstackSecret"))
         revert = replace(revert, cloud=cloud, state=state.resources)
     staying = list(migration.left)

@@ -38,7 +38,7 @@ class StackState:
         """
         if not (self._stack.has_own_program and has_stored_topology(self.resources().cluster)):
             return self._stack
-        cluster = stored_topology((self.decrypt().resources or StateIndex()).cluster)
+        cluster = stored_topology(self.decrypt().resources.cluster)
         return self._stack.with_stored_cluster(cluster or {})
 
     def decrypt(self) -> "DeployedState":

@@ -72,9 +72,7 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
         raise CliError(f"the machine secrets in the state of {stack.name} cannot be read") from None
     # Earlier releases have the kubeconfig only in the stack outputs.
     kubeconfig = state.outputs(tokens.CLUSTER).get("kubeconfig") or whole.outputs(tokens.STACK).get("kubeconfig")
-    deployed = replace(
-        DeployedState.of(state), secrets=secrets, config=config, admin_kubeconfig=str(kubeconfig or ""), resources=whole
-    )
+    deployed = replace(DeployedState.of(whole), secrets=secrets, config=config, admin_kubeconfig=str(kubeconfig or ""))
     if describe_newer_state(stack.name, deployed.written_by):
         warn(f"the state of {stack.name} is from a newer talos-stacks, so this release may overlook something in it")
     if deployed.rotating:

@@ -7,7 +7,6 @@ from talos_stacks.core import tokens
 from talos_stacks.engine.erasure.vm_values import stored_machine
 from talos_stacks.engine.preview import PreviewStep
 from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.state.cluster import DeployedCluster
 from talos_stacks.state.erasures import (
     describe_foundation_data,
     erasure_key,
@@ -84,8 +83,9 @@ def _reset_machines(steps: Sequence[PreviewStep], state: StateIndex, given_up: M
     is_first_update = not state.cluster.only(tokens.KUBECONFIG)
     unclaimed: frozenset[str] = frozenset()
     if is_first_update and memberships:
-        cluster = DeployedCluster.of(state.cluster)
-        unclaimed = cluster.unclaimed_nodes(cluster.applied_nodes)
+        from talos_stacks.state.deployed import DeployedState  # slow to import
+
+        unclaimed = DeployedState.of(state).unclaimed
     for step in memberships:
         address = step.old.get("address")
         is_renamed = step.op == "delete" and address in joining_addresses

@@ -1,37 +1,28 @@
 """Make a stack usable again after an interrupted update."""
 
 import sys
-from collections.abc import Callable
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
 from talos_stacks.core import tokens
-from talos_stacks.core.console.help_page import HelpParser
 from talos_stacks.core.console.wrapping import write_message
-from talos_stacks.engine.lock_holders import LockHolder
-from talos_stacks.engine.lock_holders import blocking_holders
-from talos_stacks.engine.lock_holders import current_holders
-from talos_stacks.engine.lock_holders import holders_in_files
-from talos_stacks.engine.lock_holders import require_dead_holders
+from talos_stacks.engine.lock_holders import (
+    LockHolder,
+    blocking_holders,
+    current_holders,
+    holders_in_files,
+    require_dead_holders,
+)
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.recovery.orphans import OrphanError
 from talos_stacks.engine.recovery.pending_operations import can_leave_orphan as can_leave_orphan  # a released name
-from talos_stacks.engine.recovery.pending_operations import clean_up
-from talos_stacks.engine.recovery.pending_operations import has_orphans
-from talos_stacks.engine.recovery.pending_operations import require_access_to_orphans
+from talos_stacks.engine.recovery.pending_operations import clean_up, has_orphans, require_access_to_orphans
 from talos_stacks.engine.recovery.pending_operations import clean_up_operation as clean_up_operation
-from talos_stacks.engine.stack import PulumiError
-from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.stack import combined_output
-from talos_stacks.engine.stack import project_name
-from talos_stacks.engine.stack_errors import CORRUPT_STATE
-from talos_stacks.engine.stack_errors import LOCKED
-from talos_stacks.engine.stack_errors import NO_STACK
-from talos_stacks.engine.stack_errors import explain_error
+from talos_stacks.engine.stack import PulumiError, PulumiStack, combined_output, project_name
+from talos_stacks.engine.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
 from talos_stacks.engine.state_copy import save_copy
-from talos_stacks.engine.statefiles import SCHEME
-from talos_stacks.engine.statefiles import StateFiles
+from talos_stacks.engine.statefiles import SCHEME, StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers

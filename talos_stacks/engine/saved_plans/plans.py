@@ -7,42 +7,24 @@ machine secrets and for a rotation. The file then lists the steps of a preview i
 import contextlib
 import hashlib
 import json
-from collections.abc import Callable
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from talos_stacks.core.console.help_page import HelpParser
-from talos_stacks.core.console.wrapping import write_message
-from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.core.internal_variables import KEEPS_PROGRESS
-from talos_stacks.engine.erasure.erasure_text import describe_erasures
-from talos_stacks.engine.erasure.erasures import Erasure
-from talos_stacks.engine.erasure.erasures import confirmed_keys
-from talos_stacks.engine.erasure.erasures import descriptions_of
+
 from talos_stacks.engine.erasure.erasures import find_erasures
 from talos_stacks.engine.lock_holders import describe_lock
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.preview import PulumiPreview
-from talos_stacks.engine.preview import run_preview
+from talos_stacks.engine.preview import PulumiPreview, run_preview
 from talos_stacks.engine.saved_plans.file_digests import digest_each_file
-from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE
 from talos_stacks.engine.saved_plans.plan_origin import PlanOrigin
-from talos_stacks.engine.saved_plans.plan_origin import require_fresh
-from talos_stacks.engine.saved_plans.saved_erasures import require_saved
 from talos_stacks.engine.saved_plans.saved_erasures import save_erasures
-from talos_stacks.engine.stack import PulumiError
-from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.engine.update_preview import preview_update
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import has_unfinished_update
-from talos_stacks.state.begun_update import needs_nodes_for_preview
-from talos_stacks.state.begun_update import needs_refresh
+from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 from talos_stacks.state.leftovers import Leftovers
-from collections.abc import Iterator
 
 _STEPS_KEY = "talosStacksSteps"
 

@@ -55,8 +55,7 @@ def plan(tmp_path_factory):
 async def rejection(old, new, cause, *, replaced=(), **state):
     """Run the checks of a preview, and return their errors."""
     change = StackChange(replace(read_state(deployed_resources(old)), **state), new, PLATFORM)
-    previous = SimpleNamespace(deployed=change.state)
-    checked = SimpleNamespace(plan=new, previous=previous, replaced=set(replaced), moves=change.pending.moves)
+    checked = SimpleNamespace(plan=new, deployed=change.state, replaced=set(replaced), moves=change.pending.moves)
     nodes = new.topology.nodes
     names = [node.name for node in nodes]
     try:

@@ -13,7 +13,7 @@ import pulumi
 from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.state.disk_gaps import remove_disk_gaps
-from talos_stacks.components.state.previous import PreviousState, StateReader
+from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.lifecycle.node import direct_route
@@ -25,6 +25,7 @@ from tests.components.platforms.cloud_api import cloud_api
 from tests.components.platforms.engine import Engine, Resource, Step
 from tests.components.platforms.plugin import LocalPlugin
 from tests.components.platforms.sites import SECRETS, Site
+from tests.components.stored_state import reading
 from tests.simulator.proxmox_api import proxmox_api
 
 
@@ -104,7 +105,7 @@ class Deployment:
             cloud_api(self.site),
             patch.object(direct_route, "_probe", AsyncMock(return_value=direct_route.PortState.OPEN)),
             patch.object(ImageFactory, "build", self.build_image),
-            patch.object(PreviousState, "resources", previous),
+            patch.object(StateReader, "read_during", reading(previous)),
             patch.object(StateReader, "resources", self.applied) if self.applied else nullcontext(),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
             patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),

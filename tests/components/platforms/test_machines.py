@@ -5,7 +5,7 @@ from unittest.mock import patch
 import pytest
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.node_changes import check_retiring_nodes
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state import creation_error, machines_by_node, resource_kind
@@ -17,6 +17,7 @@ from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import KINDS, SECRETS, Site
+from tests.components.stored_state import reading
 from tests.e2e.support.limits import room_for
 from tests.e2e.support.small import small_cluster
 
@@ -74,7 +75,7 @@ def test_retiring_vm_is_registered_only_to_lift_its_protection(kind, is_protecte
     cluster["endpoint"] = "https://k8s.example.net:6443"
     node, vm = f"urn:pulumi:small::talos-stacks::talos-stacks:{kind}:Node", PROVIDERS[kind].machine_type
     state = [{"urn": f"{node}${vm}::old", "type": vm, "parent": f"{node}::old", "protect": is_protected, "inputs": {}}]
-    with patch.object(PreviousState, "resources", state):
+    with patch.object(StateReader, "read_during", reading(state)):
         resources = requests(cluster, secrets=SECRETS, preview=True)
     assert (key in resources) is is_protected and ("Membership", "old") not in resources
     if is_protected:

@@ -37,8 +37,7 @@ async def run_program(rollout, topology, state, credentials, take_steps, delete=
     await update.begin(
         SimpleNamespace(urn=pulumi.Output.from_input("urn")), rollout.registry.configs, SimpleNamespace(keys=())
     )
-    previous = SimpleNamespace(deployed=state, resources=())
-    change = SimpleNamespace(plan=SimpleNamespace(topology=topology), previous=previous, dropped_machines=())
+    change = SimpleNamespace(plan=SimpleNamespace(topology=topology), deployed=state, dropped_machines=())
     obstacles = SimpleNamespace(to_deletion=AsyncMock(), rejections=Mock())
     shared = SimpleNamespace(credentials=pulumi.Output.from_input(credentials), update=update, obstacles=obstacles)
     bring_up = SimpleNamespace(kubeconfig=SimpleNamespace(future=fetch_kubeconfig))

@@ -83,7 +83,7 @@ class Steps:
 
     async def end_update(self, **state):
         change, shared = Mock(), AsyncMock()
-        change.previous.resources, change.previous.deployed = [], DeployedState()
+        change.deployed = DeployedState()
         change.plan.topology = load(self.stack)
         shared.obstacles.rejections = Mock()
         rollout = self.rollout(**state)

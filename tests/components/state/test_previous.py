@@ -2,12 +2,12 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import MACHINE_SECRETS, PreviousState
+from talos_stacks.components.state.previous import MACHINE_SECRETS, StateReader
 
 
 @pytest.mark.parametrize(("outputs", "has_secrets"), [({"machineSecrets": {}}, True), ({}, False)])
 def test_wrapped_migration_stores_the_state_and_keeps_its_result(outputs, has_secrets):
-    previous, resources = PreviousState(), [{"type": MACHINE_SECRETS, "outputs": outputs}]
+    previous, resources = StateReader(), [{"type": MACHINE_SECRETS, "outputs": outputs}]
     result = pulumi.StateMigrationResult([])
     assert previous.read_during(lambda _: result)(pulumi.StateMigrationArgs("urn", resources)) is result
     assert previous.resources == resources and previous.has_secrets is has_secrets
@@ -17,7 +17,7 @@ def test_each_migration_gets_the_result_of_the_one_before():
     def append(name):
         return lambda args: pulumi.StateMigrationResult([*args.old_state, {"urn": name}])
 
-    previous, old = PreviousState(), pulumi.StateMigrationArgs("urn", [{"urn": "old"}])
+    previous, old = StateReader(), pulumi.StateMigrationArgs("urn", [{"urn": "old"}])
     result = previous.read_during(append("first"), lambda _: None, append("second"), lambda _: None)(old)
     assert [resource["urn"] for resource in result.new_state] == ["old", "first", "second"]
     assert previous.resources == [{"urn": "old"}]

@@ -7,11 +7,12 @@ import pulumi
 import pytest
 from pulumi.runtime import rpc
 from talos_stacks.components.inputs import project_folder
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.machinery.releases.versions import read_contract
-from talos_stacks.state import DeployedCluster, StateIndex, urn_type
+from talos_stacks.state import StateIndex, urn_type
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.release import WRITTEN_BY
 from tests.checkout import VERSION
 from tests.components.mocked import RecordingMonitor, requests, run_program, standard_program
@@ -43,7 +44,7 @@ def stored_outputs(parts, *, preview):
 def test_cluster_stores_its_release_and_a_contract_that_stops_earlier_releases():
     cluster = lab_cluster()
     outputs = stored_outputs({"cluster": cluster}, preview=True)
-    deployed = DeployedCluster.of(
+    deployed = DeployedState.of(
         StateIndex(component(kind, values) for kind, values in outputs.items() if not kind.endswith("Cluster"))
     )
     assert deployed.written_by == (VERSION,)
@@ -58,7 +59,7 @@ def test_foundation_stores_its_release():
 
 @pytest.mark.parametrize("kind", [tokens.MACHINE_SECRETS, tokens.FOUNDATION])
 def test_program_rejects_the_state_of_a_newer_release(kind, monkeypatch):
-    monkeypatch.setattr(PreviousState, "resources", [component(kind, {WRITTEN_BY: "9.0.0"})])
+    monkeypatch.setattr(StateReader, "resources", [component(kind, {WRITTEN_BY: "9.0.0"})])
     cluster, foundation = (None, staging()) if kind == tokens.FOUNDATION else (lab_cluster(), None)
     with pytest.raises(pulumi.RunError, match=r"written by talos-stacks 9\.0\.0.*then run `talos-stacks update`"):
         requests(cluster, foundation=foundation, secrets=SECRETS, preview=True)
@@ -74,7 +75,7 @@ def test_update_stores_the_release_that_its_saved_plan_expects(tmp_path, monkeyp
 def test_state_of_a_newer_release_is_not_migrated():
     migration = Mock()
     state = [component(tokens.MACHINE_SECRETS, {WRITTEN_BY: "9.0.0"})]
-    assert PreviousState().read_during(migration)(pulumi.StateMigrationArgs("urn", state)) is None
+    assert StateReader().read_during(migration)(pulumi.StateMigrationArgs("urn", state)) is None
     migration.assert_not_called()
 
 

@@ -2,10 +2,11 @@
 
 from unittest.mock import patch
 
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 from talos_stacks.components.state.retained_components import BARE_METAL_NODE, MACHINE_CONFIG
 
 from tests.components.mocked import requests
+from tests.components.stored_state import reading
 from tests.e2e.support.small import small_cluster
 
 
@@ -15,7 +16,7 @@ def test_only_nodes_in_the_state_keep_their_components():
         for token in (BARE_METAL_NODE, MACHINE_CONFIG)
         for name in ("small-worker", "removed-worker")
     ]
-    with patch.object(PreviousState, "resources", state):
+    with patch.object(StateReader, "read_during", reading(state)):
         registered = requests(small_cluster("bare-metal"), preview=True)
     expected = {f"{BARE_METAL_NODE}::small-worker", f"{MACHINE_CONFIG}::small-worker"}
     assert {

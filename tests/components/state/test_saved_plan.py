@@ -6,7 +6,7 @@ import os
 import pulumi
 import pytest
 from talos_stacks.components.foundation.protection import with_protection
-from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.previous import StateReader
 from talos_stacks.components.state.saved_plan import is_allowed_by_plan, planned_release, reject_used_plan
 
 from talos_stacks.core import tokens
@@ -15,6 +15,7 @@ from talos_stacks.engine.saved_plans.plan_origin import PlanOrigin
 from talos_stacks.state import StateIndex
 from talos_stacks.state.release import WRITTEN_BY
 from tests.components.mocked import requests
+from tests.components.stored_state import reading
 from tests.examples import lab_cluster
 from tests.state.replacement import UNFINISHED, entry
 
@@ -26,7 +27,7 @@ def test_program_rejects_a_plan_from_before_the_last_update(tmp_path, monkeypatc
     monkeypatch.setenv("PULUMI_OPTION_PLAN", str(plan))
     secrets = {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.MACHINE_SECRETS}::lab", "type": tokens.MACHINE_SECRETS}
     outputs = {"begunUpdate": {"id": "second", "leaving": []}}
-    monkeypatch.setattr(PreviousState, "resources", [{**secrets, "outputs": outputs}])
+    monkeypatch.setattr(StateReader, "read_during", reading([{**secrets, "outputs": outputs}]))
     with pytest.raises(pulumi.RunError, match=r"plan\.json is stale: it was already used"):
         requests(lab_cluster(), preview=True)
 

@@ -11,22 +11,16 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
-from collections.abc import Iterator
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
-from contextlib import contextmanager
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
+
 from talos_stacks.simulator import control
 from tests.e2e.support import runner
-from tests.e2e.support.rehearsal import LONGEST_RUN
-from tests.e2e.support.rehearsal import UP
-from tests.e2e.support.rehearsal import Rehearsal
-from tests.e2e.support.rehearsal import kind_and_name
+from tests.e2e.support.rehearsal import LONGEST_RUN, UP, Rehearsal, kind_and_name
 from tests.waiting import eventually
 
 _POLL_INTERVAL = 0.002

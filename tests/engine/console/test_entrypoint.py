@@ -6,7 +6,9 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+
 import pytest
+
 from talos_stacks.core.console import entrypoint
 from talos_stacks.core.process import DEBUG_VARIABLE
 from tests.checkout import ROOT

@@ -1,19 +1,17 @@
 """When a saved plan holds, for Pulumi's own plans and for the steps of a preview."""
 
 from pathlib import Path
+
 import pytest
+
 from talos_stacks.core import tokens
-from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.engine.saved_plans.plan_origin import require_fresh
-from talos_stacks.engine.saved_plans.plans import enforcing_options
-from talos_stacks.engine.saved_plans.plans import pulumi_command
+from talos_stacks.engine.saved_plans.plans import enforcing_options, saving_plan
 from talos_stacks.engine.stack import PulumiError
 from talos_stacks.state.report import ProgramReport
 from tests.cli.memory_pulumi import ROOT
 from tests.cli.updates import step
-from tests.state.replacement import UNFINISHED
 from tests.state.replacement import vm
-from talos_stacks.engine.saved_plans.plans import saving_plan
 
 FILE = Path("plan.json")
 DELETION = step("delete", tokens.OPENSTACK_SERVER, "w-2", "s2", "w-2")

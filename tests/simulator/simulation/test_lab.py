@@ -7,16 +7,16 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
 import pytest
+
 from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.simulator import control
 from talos_stacks.simulator.faults import EVERY
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.networking import namespace
-from tests.checkout import ROOT
-from tests.checkout import VERSION
-from tests.simulator.simulation.support import STACK
-from tests.simulator.simulation.support import Lab
+from tests.checkout import ROOT, VERSION
+from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.exhaustive

@@ -21,14 +21,12 @@ from talos_stacks.engine.erasure.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM
 from talos_stacks.engine.flags import flag_names
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file
-from talos_stacks.engine.saved_plans.saved_erasures import read_erasures
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.machineconfig.value_changes import merge_value_changes
 from talos_stacks.state import urn_type
 from talos_stacks.state.begun_update import has_unfinished_update
-from talos_stacks.state.begun_update import needs_nodes_for_preview
 from talos_stacks.state.own_program import lacks_cluster
 from talos_stacks.state.program_topology import has_stored_topology
 from talos_stacks.state.report.differences import ChangedValue

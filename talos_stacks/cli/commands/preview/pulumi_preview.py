@@ -1,23 +1,20 @@
 """Run previews for a stack file. Every function raises CliError."""
 
-from collections.abc import Mapping
-from talos_stacks.cli.deployed.backend import as_cli_error
-from talos_stacks.cli.deployed.backend import pulumi_executable
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.engine import preview
-from talos_stacks.engine import update_preview
-from talos_stacks.engine.lock_holders import describe_lock
+from talos_stacks.engine import preview, update_preview
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.preview import PreviewStep as PreviewStep
 from talos_stacks.engine.preview import PulumiPreview as PulumiPreview
 from talos_stacks.engine.stack import PulumiStack
-from collections.abc import Iterator
-from contextlib import contextmanager
-from contextlib import suppress
-from pathlib import Path
-from talos_stacks.cli.errors import CliError
-from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.state import StateIndex
+
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
     """Run one preview with exactly these additional Pulumi options and variables."""
@@ -40,7 +37,7 @@ def preview_update(
 def saving_plan(stack: StackFile, file: Path) -> Iterator[tuple[StateIndex, PulumiPreview]]:
     """Yield the state and the preview of the next update, and save its plan if the block succeeds too."""
     from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes  # these are slow to import
-    from talos_stacks.pulumi_cli.saved_plans import plans
+    from talos_stacks.engine.saved_plans import plans
 
     def wait_for_nodes() -> None:
         with suppress(CliError):  # The preview reports a node that it cannot query.

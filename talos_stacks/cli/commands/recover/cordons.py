@@ -7,12 +7,13 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.core.organization import StackName, use_organization
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.state import DeployedCluster, StateIndex
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 
 
 def uncordon(target: PulumiStack) -> list[str]:
     """Remove our cordons from the healthy nodes, and return a line for each. A failure is only a warning."""
-    deployed = DeployedCluster.of(StateIndex.of_deployment(target.deployment()))
+    deployed = DeployedState.of(StateIndex.of_deployment(target.deployment()))
     if not (deployed.is_bootstrapped or deployed.has_imported_secrets):
         return []
     from talos_stacks.cli.deployed.cluster_context import load_context, load_topology, run_async  # slow to import

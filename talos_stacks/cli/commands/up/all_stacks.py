@@ -5,44 +5,35 @@ import shlex
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from talos_stacks.cli.commands.up.confirmation import confirm_plan
-from talos_stacks.cli.commands.up.confirmation import require_unchanged
-from talos_stacks.cli.commands.up.confirmation import show_plans
+
+from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plans
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
-from talos_stacks.cli.commands.up.planning import PlannedUpdate
-from talos_stacks.cli.commands.up.planning import UpdateRequest
-from talos_stacks.cli.commands.up.planning import plan_again
-from talos_stacks.cli.commands.up.planning import plan_update
+from talos_stacks.cli.commands.up.planning import (
+    PlannedUpdate,
+    UpdateRequest,
+    hold_to_saved_plan,
+    open_for_update,
+    plan_again,
+    plan_update,
+)
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.commands.up.stack_update import apply_update
-from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED
-from talos_stacks.cli.commands.up.time_limit import deadline_environment
-from talos_stacks.cli.commands.up.time_limit import start_deadline
+from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, deadline_environment, start_deadline
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import reject_with_all
-from talos_stacks.cli.options import resolve_project
-from talos_stacks.cli.output.erasures import ErasureLists
-from talos_stacks.cli.output.erasures import format_erasures
-from talos_stacks.cli.output.erasures import leading_erasures
+from talos_stacks.cli.options import reject_with_all, resolve_project
+from talos_stacks.cli.output.erasures import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.output.terminal import printable
+from talos_stacks.cli.output.terminal import colorize, print_result, printable
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.console.entrypoint import INTERRUPTED
-from talos_stacks.core.console.hints import address_command
-from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.hints import hints_for
+from talos_stacks.core.console.hints import address_command, address_hints, hints_for
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE
-from talos_stacks.engine.saved_plans.plan_origin import require_fresh
-from talos_stacks.engine.saved_plans.plans import enforcing_options
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file
 from talos_stacks.findings import join_names
-from talos_stacks.cli.commands.up.planning import hold_to_saved_plan
-from talos_stacks.cli.commands.up.planning import open_for_update
+
 
 def update_all(options: argparse.Namespace) -> int:
     """Update the project's stacks in their order, and return the exit code. Raises CliError."""

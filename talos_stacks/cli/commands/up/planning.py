@@ -43,7 +43,6 @@ from talos_stacks.engine.erasure.erasures import Erasure
 from talos_stacks.engine.erasure.erasures import confirmed_keys
 from talos_stacks.engine.erasure.erasures import descriptions_of
 from talos_stacks.engine.erasure.erasures import find_erasures
-from talos_stacks.engine.flags import without_flag
 from talos_stacks.engine.provider_credentials.credentials import store_credentials
 from talos_stacks.engine.replace_targets import named_for_replacement
 from talos_stacks.engine.replace_targets import tolerating_deletion
@@ -54,8 +53,8 @@ from talos_stacks.state import StateResource
 from talos_stacks.state.begun_update import has_unfinished_update
 from talos_stacks.state.begun_update import needs_nodes_for_preview
 from talos_stacks.state.begun_update import needs_refresh
-from talos_stacks.pulumi_cli.saved_plans.plan_origin import require_fresh
-from talos_stacks.pulumi_cli.saved_plans.plans import enforcing_options
+from talos_stacks.engine.saved_plans.plan_origin import require_fresh
+from talos_stacks.engine.saved_plans.plans import enforcing_options
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
