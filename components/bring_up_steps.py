@@ -9,7 +9,6 @@ import pulumi
 import pulumiverse_talos as talos
 from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
-from talos_stacks.state.cluster import CONTRACT, IS_NEW, STOP_FOR_EARLIER_RELEASES
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server

@@ -29,7 +29,6 @@ from .runtime.sdk_patches import run_blocking
 from .state.address_mapping import AddressMapping
 from .state.cert_renewal import CertRenewal
 from .state.disk_gaps import remove_disk_gaps
-from .state.loader import StateLoader
 from .state.previous import StateReader, require_state_migrations
 from .state.secrets_correction import SecretsCorrection, correct_secrets
 from .transforms.guard import GuardedComponent
@@ -39,6 +38,7 @@ from .update.cluster_update import ClusterUpdate
 from .update.planning import Planning
 from .update.pulumi_flags import reject_replaced_components
 from .update.shared import images_args, secrets_args
+from .update.state_loader import StateLoader
 
 
 class NodeInfo(TypedDict):

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 
 import pulumi
-from talos_stacks.state.cluster import IS_IMPORTED
 
 from talos_stacks.project.release import describe_newer_state, installed_release
 from talos_stacks.state import Resource, StateIndex

@@ -7,8 +7,8 @@ import pulumi
 
 from ..machine_secrets import MachineSecrets
 from ..nodes.base import FoundationNetwork
-from ..state.loader import StateLoader
 from .checks import CheckedChange
+from .state_loader import StateLoader
 
 if TYPE_CHECKING:
     import pulumiverse_talos as talos

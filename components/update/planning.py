@@ -18,9 +18,9 @@ from ..inputs.substitutes import deployed_settings
 from ..inputs.topology_input import load_settings, read_given
 from ..runtime.registry import current_program
 from ..runtime.sdk_patches import require_pulumi_version, resolve_depends_on
-from ..state.loader import StateLoader
 from .own_machines import MachineSteps, check_machines, with_departed
 from .own_parts import with_own_parts
+from .state_loader import StateLoader
 from .waiting_checks import announce_unknown
 
 

@@ -3,7 +3,6 @@
 The same format appears in ``pulumi stack export`` and in the state that Pulumi passes to a state migration.
 """
 
-from talos_stacks.state.cluster import MIGRATED, DeployedCluster
 from talos_stacks.state.deprecated import (
     MEMBERSHIP_TYPE,
     creation_error,

@@ -23,7 +23,6 @@ from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.state import MIGRATED as MIGRATED
 from talos_stacks.state import StateIndex
 from talos_stacks.state import StateResource
 from talos_stacks.state import reveal

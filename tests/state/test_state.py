@@ -1,9 +1,11 @@
 """The model of the Pulumi state."""
 
 from dataclasses import FrozenInstanceError
+
 import pytest
 from pulumi.runtime import rpc
 from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
+
 from talos_stacks.core import tokens
 from talos_stacks.platforms.checks import Access
 from talos_stacks.state import StateIndex

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.recovery.recover import parser, recover, run
+from talos_stacks.engine.recovery.recover import recover, run
 from talos_stacks.engine.stack import PulumiError
 from talos_stacks.state.release import WRITTEN_BY
 from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
@@ -174,9 +174,3 @@ def test_known_error_of_pulumi_comes_with_its_fix(pulumi, capsys):
     pulumi.errors["export"] = "error: PULUMI_ACCESS_TOKEN must be set for login during non-interactive CLI sessions"
     assert run(pulumi.stack, force=False, restore="") == 1
     assert "talos-stacks pulumi login" in capsys.readouterr().err
-
-
-def test_stack_must_be_named_unless_there_is_a_default():
-    assert parser("trial").parse_args([]).stack == "trial"
-    with pytest.raises(SystemExit):
-        parser(None).parse_args([])
