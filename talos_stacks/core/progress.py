@@ -21,7 +21,6 @@ WARNING_PREFIX = "warning: "
 """Starts a progress line that is a warning."""
 
 
-
 class EventKind(Enum):
     """The meaning of an event. The value is its prefix or keyword."""
 

@@ -1,46 +1,31 @@
 """The deployed cluster according to the Pulumi state. An update reads it before it registers anything (ADR 21)."""
 
-from collections.abc import Iterable
-from collections.abc import Mapping
-from collections.abc import Sequence
-from collections.abc import Set
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence, Set
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
 from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
 from talos_stacks.machineconfig.config_images import differ_by_images_only
 from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
-from talos_stacks.machinery import Bundle
-from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery import Configuration
-from talos_stacks.machinery import KeyPair
+from talos_stacks.machinery import Bundle, ConfigError, Configuration, KeyPair
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state import reveal
-from talos_stacks.state import urn_name
-from talos_stacks.state.begun_update import BegunUpdate
-from talos_stacks.state.begun_update import ChangedNodes
+from talos_stacks.state import StateIndex, StateResource, reveal, urn_name
+from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes
 from talos_stacks.state.boot_images import boot_images
 from talos_stacks.state.change_record import ChangeRecord
+from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.machine_secrets import DeployedSecrets
-from talos_stacks.state.properties import BACK
-from talos_stacks.state.properties import KINDS
-from talos_stacks.state.properties import MACHINE
+from talos_stacks.state.properties import BACK, KINDS, MACHINE
+from talos_stacks.state.release import stored_releases
 from talos_stacks.state.rotation import unfinished_rotations
 from talos_stacks.state.zones import machine_zones
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from talos_stacks.state.host_outage import HostOutage
-from talos_stacks.state.release import stored_releases
+from talos_stacks.topology import Node, Topology
 
 MIGRATED = "kubeadm"
 """The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""

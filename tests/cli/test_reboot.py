@@ -7,17 +7,17 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from unittest.mock import AsyncMock
+
 import pytest
-from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+
+from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_lock import hold_stack_lock
 from talos_stacks.engine.statefiles import lock_folder
 from talos_stacks.lifecycle.node import losses
-from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.annotations import SOAK
+from talos_stacks.lifecycle.node.annotations import CORDON, SOAK
 from talos_stacks.lifecycle.rollout import plan as steps
 from talos_stacks.lifecycle.rollout import soak
 from talos_stacks.state import StateIndex

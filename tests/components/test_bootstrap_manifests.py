@@ -92,7 +92,7 @@ def test_handover_to_the_successor_of_the_only_control_plane_must_keep_every_obj
     plan = make_plan(raw(manifests=MARKED) | {"nodes": nodes}, patches=PATCHES)
 
     def errors(applied):
-        state = DeployedState({first["name"]: AppliedConfig("urn", "", applied)})
+        state = DeployedState(nodes={first["name"]: AppliedConfig("urn", "", applied)})
         return list(map(str, check_handover(StackChange(state, plan, None))))
 
     assert errors(text) == []

@@ -136,7 +136,7 @@ def test_migration_is_no_new_cluster():
 
 @pytest.mark.parametrize(("is_bootstrapped", "expected"), [(False, {"blank", "reset"}), (True, {"blank"})])
 def test_machine_that_was_never_in_a_cluster_is_not_announced_as_erased(is_bootstrapped, expected):
-    state = DeployedState({"reset": Mock()}, reset_nodes={"blank", "reset"}, is_bootstrapped=is_bootstrapped)
+    state = DeployedState(nodes={"reset": Mock()}, reset_nodes={"blank", "reset"}, is_bootstrapped=is_bootstrapped)
     assert state.never_joined == expected
 
 

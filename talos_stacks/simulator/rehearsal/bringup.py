@@ -4,9 +4,9 @@ import os
 import subprocess
 import sys
 import time
-from dataclasses import dataclass
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from shlex import quote
+
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import terminal_clock
 from talos_stacks.core.console.entrypoint import INTERRUPTED
@@ -19,39 +19,30 @@ from talos_stacks.engine.stack import project_name
 from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.values import get
-from talos_stacks.simulator import control
-from talos_stacks.simulator import journal
+from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
-from talos_stacks.simulator.lab.history import Deployment
-from talos_stacks.simulator.lab.history import has_changes
-from talos_stacks.simulator.lab.history import is_deployed
+from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
 from talos_stacks.simulator.lab.overrides import describe_unsimulated
-from talos_stacks.simulator.rehearsal import html_summary
-from talos_stacks.simulator.rehearsal import report
-from talos_stacks.simulator.rehearsal.base import NO_TARGET
-from talos_stacks.simulator.rehearsal.base import Base
-from talos_stacks.simulator.rehearsal.base import NoBase
-from talos_stacks.simulator.rehearsal.base import RunningLab
-from talos_stacks.simulator.rehearsal.base import StartingPoint
-from talos_stacks.simulator.rehearsal.base import base_revision
-from talos_stacks.simulator.rehearsal.base import check_out
-from talos_stacks.simulator.rehearsal.base import choose
-from talos_stacks.simulator.rehearsal.base import digest_working_tree
-from talos_stacks.simulator.rehearsal.narrative import Failure
-from talos_stacks.simulator.rehearsal.narrative import Kind
-from talos_stacks.simulator.rehearsal.narrative import Outcome
-from talos_stacks.simulator.rehearsal.narrative import Stage
-from talos_stacks.simulator.rehearsal.update import deploy
-from talos_stacks.simulator.rehearsal.update import first_defect
-from talos_stacks.simulator.rehearsal.update import simulator_failure
+from talos_stacks.simulator.rehearsal import html_summary, report
+from talos_stacks.simulator.rehearsal.base import (
+    NO_TARGET,
+    Base,
+    NoBase,
+    RunningLab,
+    StartingPoint,
+    base_revision,
+    check_out,
+    choose,
+    digest_working_tree,
+)
+from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, Stage
+from talos_stacks.simulator.rehearsal.update import deploy, first_defect, simulator_failure
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.stackfile import StackError
-from talos_stacks.simulator.stackfile import StackFile
-from talos_stacks.simulator.stackfile import read
+from talos_stacks.simulator.stackfile import StackError, StackFile, read
 
 _SETTLE_TIMEOUT = 30.0  # seconds
 _EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."

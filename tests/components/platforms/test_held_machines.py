@@ -27,7 +27,7 @@ def hold_worker(tmp_path, monkeypatch):
         stack, worker = Deployment(Site(cluster["platform"]["kind"], tmp_path, cluster)), cluster["nodes"][1]
         stack.up(cluster)
         worker["hold"] = True
-        state = DeployedState({worker["name"]: AppliedConfig(f"::{worker['name']}", worker["address"], "")})
+        state = DeployedState(nodes={worker["name"]: AppliedConfig(f"::{worker['name']}", worker["address"], "")})
         monkeypatch.setattr(DeployedState, "of", lambda *_: state)
         monkeypatch.setattr(Topology, "ignoring_holds", lambda topology: topology)
         return stack

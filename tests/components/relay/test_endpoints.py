@@ -24,7 +24,9 @@ def endpoints(monkeypatch):
 
     def build(endpoint=STALE, **fields):
         resource = StateResource.of({"urn": "urn::a", "inputs": {**INPUTS, "endpoint": endpoint}, **fields})
-        state = DeployedState({"a": AppliedConfig("urn::a", "", "", resource=resource)}, kubeconfig_resource=resource)
+        state = DeployedState(
+            nodes={"a": AppliedConfig("urn::a", "", "", resource=resource)}, kubeconfig_resource=resource
+        )
         return RelayEndpoints(Mock(address=AsyncMock(return_value=RELAY)), Mock(), state)
 
     return build

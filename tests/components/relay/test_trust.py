@@ -34,16 +34,16 @@ async def is_allowed(state, kind="bare-metal", **keys):
     ("state", "keys", "expected"),
     [
         pytest.param(DeployedState(), {}, True, id="new"),
-        pytest.param(DeployedState(applied()), {}, False, id="configured"),
-        pytest.param(DeployedState(applied("old-name")), {}, False, id="renamed"),
-        pytest.param(DeployedState(applied(), replaced_nodes={NODE.name}), {}, True, id="replaced"),
-        pytest.param(DeployedState(applied(pendingReplacement=True)), {}, True, id="interrupted replacement"),
+        pytest.param(DeployedState(nodes=applied()), {}, False, id="configured"),
+        pytest.param(DeployedState(nodes=applied("old-name")), {}, False, id="renamed"),
+        pytest.param(DeployedState(nodes=applied(), replaced_nodes={NODE.name}), {}, True, id="replaced"),
+        pytest.param(DeployedState(nodes=applied(pendingReplacement=True)), {}, True, id="interrupted replacement"),
         pytest.param(DeployedState(), IMPORT, False, id="imported"),
         pytest.param(DeployedState(kubeconfig=("urn", "url")), IMPORT, True, id="added after an import"),
         pytest.param(DeployedState(), IMPORT | {"kind": "proxmox"}, True, id="new VM with imported secrets"),
         pytest.param(DeployedState(), FROM_SNAPSHOT, True, id="from a snapshot"),
-        pytest.param(DeployedState(MOVED, is_bootstrapped=True), {}, False, id="moved"),
-        pytest.param(DeployedState(MOVED), {}, True, id="address corrected before the bootstrap"),
+        pytest.param(DeployedState(nodes=MOVED, is_bootstrapped=True), {}, False, id="moved"),
+        pytest.param(DeployedState(nodes=MOVED), {}, True, id="address corrected before the bootstrap"),
     ],
 )
 async def test_state_decides_whether_a_node_is_verified(state, keys, expected):
@@ -53,7 +53,7 @@ async def test_state_decides_whether_a_node_is_verified(state, keys, expected):
 @pytest.mark.parametrize(("value", "expected"), [(f"a,{NODE.name}", True), (f"{NODE.name}0", False), ("yes", False)])
 async def test_confirmation_covers_only_the_named_nodes(value, expected, monkeypatch):
     monkeypatch.setenv(RECONFIGURE, value)
-    assert await is_allowed(DeployedState(applied())) is expected
+    assert await is_allowed(DeployedState(nodes=applied())) is expected
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ async def test_node_that_has_rejoined_unrecorded_is_verified(monkeypatch):
     nodes = {str(NODE.address): SimpleNamespace(is_foreign=False)}
     monkeypatch.setattr(QUERY, AsyncMock(return_value=nodes))
     names = dict.fromkeys(("memberships", "replaced_nodes", "rejoining_nodes"), frozenset({NODE.name}))
-    assert not await is_allowed(DeployedState(applied(pendingReplacement=True), is_bootstrapped=True, **names))
+    assert not await is_allowed(DeployedState(nodes=applied(pendingReplacement=True), is_bootstrapped=True, **names))
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ async def test_node_object_counts_only_if_this_stack_may_have_created_it(
 @pytest.mark.parametrize(("replaced", "confirmed"), [(set(), ""), ({NODE.name}, ""), (set(), NODE.name)])
 def test_configured_node_counts_as_blank_only_if_it_is_replaced_or_confirmed(replaced, confirmed, monkeypatch):
     monkeypatch.setenv(RECONFIGURE, confirmed)
-    trust = NodeTrust(load(small_cluster("bare-metal")), DeployedState(applied(), replaced_nodes=replaced))
+    trust = NodeTrust(load(small_cluster("bare-metal")), DeployedState(nodes=applied(), replaced_nodes=replaced))
     assert trust.is_unconfigured(NODE) is bool(replaced or confirmed)
 
 

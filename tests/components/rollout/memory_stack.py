@@ -65,8 +65,8 @@ class MemoryStack:
             machine.schematic = schematic
             machine.resources["LinkStatuses"] = {}
         self.state = DeployedState(
-            {name: AppliedConfig(name, machine.address, machine.config) for name, machine in machines.items()},
-            dict.fromkeys(machines, InstalledTalos(VERSION, schematic)),
+            nodes={name: AppliedConfig(name, machine.address, machine.config) for name, machine in machines.items()},
+            releases=dict.fromkeys(machines, InstalledTalos(VERSION, schematic)),
             memberships=frozenset(machines),
             is_bootstrapped=True,
         )

@@ -93,8 +93,10 @@ class Cluster:
         )  # and remove the records of other tests
         await until(self.vip_holder, "a holder of the VIP")
         self.state = DeployedState(
-            {node.name: AppliedConfig(node.name, str(node.address), configs[node.name]) for node in topology.nodes},
-            {node.name: self._installed(topology, node) for node in topology.nodes},
+            nodes={
+                node.name: AppliedConfig(node.name, str(node.address), configs[node.name]) for node in topology.nodes
+            },
+            releases={node.name: self._installed(topology, node) for node in topology.nodes},
             memberships=frozenset(OCTETS),
             is_bootstrapped=True,
         )

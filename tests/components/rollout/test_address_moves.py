@@ -71,7 +71,7 @@ class Site:
             name: AppliedConfig(f"urn:pulumi:a::b::c::{name}", self.address(octet), configs[name])
             for name, octet in octets.items()
         }
-        self.octets, self.state = octets, DeployedState(applied, is_bootstrapped=True)
+        self.octets, self.state = octets, DeployedState(nodes=applied, is_bootstrapped=True)
         self.since = len(lab.journal.entries)
 
     async def move(self, **octets):

@@ -9,7 +9,7 @@ from talos_stacks.state.deployed import AppliedConfig, DeployedState
 
 
 def deployed(mode, **fields):
-    return DeployedState({"a": AppliedConfig("urn::a", "10.0.0.1", "old", mode=mode)}, **fields)
+    return DeployedState(nodes={"a": AppliedConfig("urn::a", "10.0.0.1", "old", mode=mode)}, **fields)
 
 
 @pytest.mark.parametrize(

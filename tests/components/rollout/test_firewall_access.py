@@ -52,7 +52,7 @@ def access(lab, machine, *desired):
     applied = AppliedConfig(f"urn:pulumi:a::b::c::{machine.name}", machine.hardware.address, machine.session.text)
     configs = {CP1: pulumi.Output.from_input(config(lab, *desired))}
     credentials = AsyncMock(return_value=lab.credentials())
-    state, registry = DeployedState({machine.name: applied}), NodeRegistry(configs=configs)
+    state, registry = DeployedState(nodes={machine.name: applied}), NodeRegistry(configs=configs)
     return FirewallAccess(RolloutContext(lab_topology(), (), credentials, WaitOptions(), state, registry))
 
 

@@ -300,7 +300,7 @@ async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desire
         apply=AsyncMock(),
     )
     monkeypatch.setattr(ClientPool, "client", AsyncMock(return_value=client))
-    state = DeployedState({name: AppliedConfig(name, str(lab_topology().node(name).address), applied)})
+    state = DeployedState(nodes={name: AppliedConfig(name, str(lab_topology().node(name).address), applied)})
     gates = new_rollout(probe, state=state, applyMode="no_reboot").configuration_gates(None)
     await gates.before_update[-1](SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": desired}))
 

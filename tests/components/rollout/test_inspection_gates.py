@@ -58,7 +58,10 @@ class Update:
 
         self.configs = {name: text(name, desired) for name in OCTETS}
         state = DeployedState(
-            {name: AppliedConfig(name, f"{lab.network}.{OCTETS[name]}", text(name, applied)) for name in applied or ()},
+            nodes={
+                name: AppliedConfig(name, f"{lab.network}.{OCTETS[name]}", text(name, applied))
+                for name in applied or ()
+            },
             replaced_nodes=frozenset(replaced),
         )
         registry = NodeRegistry(configs={name: pulumi.Output.from_input(it) for name, it in self.configs.items()})

@@ -32,7 +32,7 @@ async def pass_gate(memory, before, desired, other):
     """Each list has the results of one kind of inspection. The last one repeats."""
     topology = lab_topology()
     changed, node = map(topology.node, WORKERS[:2])
-    state = DeployedState({changed.name: AppliedConfig(changed.name, str(changed.address), "new")})
+    state = DeployedState(nodes={changed.name: AppliedConfig(changed.name, str(changed.address), "new")})
     gate = gate_of(memory, topology, state)
     results = {(node.name, ""): [*before], (node.name, "new"): [*desired], (changed.name, ""): [*other]}
 
@@ -84,7 +84,9 @@ async def test_change_that_requests_nothing_new_inspects_no_other_node(memory):
 async def test_nodes_own_fault_does_not_block_its_repair(memory):
     topology = lab_topology()
     node = topology.node(WORKERS[0])
-    gate = gate_of(memory, topology, DeployedState({node.name: AppliedConfig(node.name, str(node.address), "new")}))
+    gate = gate_of(
+        memory, topology, DeployedState(nodes={node.name: AppliedConfig(node.name, str(node.address), "new")})
+    )
     gate._inspect = AsyncMock(return_value=FAULTY)
     await gate.record(node, is_new=True)
     assert await gate.reject_known_failure(node, "new") is None
@@ -107,7 +109,7 @@ async def test_silent_node_may_have_the_change_although_the_state_lacks_it(memor
     silence = TalosError(changed.name, Code.UNAVAILABLE, "no connection")
     answers = AsyncMock(side_effect=[silence, MARK] if is_brief else silence)
     monkeypatch.setattr(Client, "machine_configuration", answers)
-    state = DeployedState({changed.name: AppliedConfig(changed.name, str(changed.address), "old")})
+    state = DeployedState(nodes={changed.name: AppliedConfig(changed.name, str(changed.address), "old")})
     gate = gate_of(memory, topology, state)
     faulty = Inspection({GATED[0].name: FAULTY.faults["volumes"]}, {})
     gate._inspect = AsyncMock(side_effect=[Inspection({GATED[0].name: []}, {}), faulty, faulty])

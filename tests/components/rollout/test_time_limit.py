@@ -31,7 +31,7 @@ class Update:
         self.topology = zoned_topology(["a1", "a2", "a3"], workersAtOnce=2)
         self.deadline = SimpleNamespace(has_passed=False)
         existing = [node.name for node in self.topology.nodes if node.name not in new]
-        self.state = DeployedState(dict.fromkeys(existing, AppliedConfig("", "", "")))
+        self.state = DeployedState(nodes=dict.fromkeys(existing, AppliedConfig("", "", "")))
         credentials = pulumi.Output.from_input(CREDENTIALS)
         self.rollout = Rollout(self.topology, {}, credentials, state=self.state, probe=probe, deadline=self.deadline)
         steps = {name: (RolloutStep(kind),) for name, kind in (plan or {}).items()}

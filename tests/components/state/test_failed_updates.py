@@ -8,7 +8,6 @@ from talos_stacks.components.state.previous import StateReader
 from talos_stacks.state.host_outage import MANUAL, HostOutage
 from tests.components.mocked import requests
 from tests.components.platforms.sites import SECRETS
-from tests.components.stored_state import reading
 from tests.examples import lab_cluster
 from tests.state.replacement import vm
 from tests.topology.samples import staging
@@ -33,7 +32,7 @@ def preview(monkeypatch):
 
 @pytest.mark.parametrize("is_foundation", [False, True])
 def test_program_stops_until_a_refresh(is_foundation, monkeypatch):
-    monkeypatch.setattr(StateReader, "read_during", reading([FAILED]))
+    monkeypatch.setattr(StateReader, "resources", [FAILED])
     cluster, foundation = (None, staging()) if is_foundation else (lab_cluster(), None)
     with pytest.raises(pulumi.RunError, match=r"(?s)w-1: no such datastore.*up --refresh"):
         requests(cluster, foundation=foundation, secrets=SECRETS, preview=False)

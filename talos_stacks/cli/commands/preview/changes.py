@@ -2,15 +2,12 @@
 
 import os
 from collections.abc import Mapping
-from contextlib import AbstractContextManager
-from contextlib import nullcontext
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
-from talos_stacks.cli.commands.preview.pulumi_preview import preview_update
-from talos_stacks.cli.commands.preview.rollout import plan_of
-from talos_stacks.cli.commands.preview.rollout import step_kinds
+
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update, saving_plan
+from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.deployed.stack_state import StackState
@@ -18,24 +15,17 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.engine.erasure.erasures import find_erasures
-from talos_stacks.engine.flags import RUN_PROGRAM
-from talos_stacks.engine.flags import flag_names
+from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.impact import Impact
-from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.machineconfig.value_changes import merge_value_changes
+from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
 from talos_stacks.state import urn_type
 from talos_stacks.state.begun_update import has_unfinished_update
 from talos_stacks.state.own_program import lacks_cluster
 from talos_stacks.state.program_topology import has_stored_topology
-from talos_stacks.state.report.differences import ChangedValue
-from talos_stacks.state.report.differences import ConfigChange
-from talos_stacks.state.report.differences import Differences
-from talos_stacks.topology import Topology
-from talos_stacks.topology import TopologyError
-from talos_stacks.topology import load
-from talos_stacks.cli.commands.preview.pulumi_preview import saving_plan
+from talos_stacks.state.report.differences import ChangedValue, ConfigChange, Differences
+from talos_stacks.topology import Topology, TopologyError, load
 
 _NODES_NOT_READ = (
     "the nodes were not read, and a new config reverts edits made with talosctl; `up` and `preview --refresh` list them"

@@ -3,58 +3,48 @@
 import os
 import re
 import sys
-from collections.abc import Mapping
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
-from contextlib import nullcontext
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+
 from talos_stacks.cli.commands.preview import text
 from talos_stacks.cli.commands.preview.changes import summarize
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
-from talos_stacks.cli.commands.preview.pulumi_preview import preview_update
-from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update, run_preview
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.up.fingerprint import Fingerprint
-from talos_stacks.cli.commands.up.fingerprint import changed_error
+from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
-from talos_stacks.cli.deployed.pulumi import as_cli_error
-from talos_stacks.cli.deployed.pulumi import pulumi_stack
-from talos_stacks.cli.deployed.pulumi import reaching_nodes_before_update
-from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
+from talos_stacks.cli.deployed.pulumi import (
+    as_cli_error,
+    pulumi_stack,
+    reaching_nodes_before_update,
+    reaching_reset_nodes,
+)
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core import tokens
-from talos_stacks.core.internal_variables import CONFIRMED_DRIFT
-from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.core.internal_variables import CONFIRMED_INPUTS
-from talos_stacks.core.internal_variables import PRECEDES_UPDATE
-from talos_stacks.core.internal_variables import REVERT_EDITS
-from talos_stacks.engine.erasure.erasures import Erasure
-from talos_stacks.engine.erasure.erasures import confirmed_keys
-from talos_stacks.engine.erasure.erasures import descriptions_of
-from talos_stacks.engine.erasure.erasures import find_erasures
+from talos_stacks.core.internal_variables import (
+    CONFIRMED_DRIFT,
+    CONFIRMED_ERASURES,
+    CONFIRMED_INPUTS,
+    PRECEDES_UPDATE,
+    REVERT_EDITS,
+)
+from talos_stacks.engine.erasure.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.engine.provider_credentials.credentials import store_credentials
-from talos_stacks.engine.replace_targets import named_for_replacement
-from talos_stacks.engine.replace_targets import tolerating_deletion
-from talos_stacks.engine.saved_plans.saved_erasures import require_saved
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state.begun_update import has_unfinished_update
-from talos_stacks.state.begun_update import needs_nodes_for_preview
-from talos_stacks.state.begun_update import needs_refresh
+from talos_stacks.engine.replace_targets import named_for_replacement, tolerating_deletion
 from talos_stacks.engine.saved_plans.plan_origin import require_fresh
 from talos_stacks.engine.saved_plans.plans import enforcing_options
+from talos_stacks.engine.saved_plans.saved_erasures import require_saved
+from talos_stacks.lifecycle.health.installation import RECONFIGURE
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
