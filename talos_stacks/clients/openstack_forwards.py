@@ -6,7 +6,7 @@ from http import HTTPStatus
 from urllib.parse import urlencode
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
-from talos_stacks.clients.scaleway.gateway import PortForward
+from talos_stacks.core.ports import PortForward
 
 _REJECTED = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT}
 

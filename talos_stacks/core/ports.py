@@ -1,4 +1,15 @@
 """Default ports of the APIs on a node."""
 
+from dataclasses import dataclass
+
 TALOS_API_PORT = 50000
 KUBERNETES_API_PORT = 6443
+
+
+@dataclass(frozen=True)
+class PortForward:
+    """A TCP port forward from a public port of the gateway to a private address and port."""
+
+    public: int
+    address: str
+    private: int

@@ -350,7 +350,7 @@ def test_orphan_stays_pending_until_a_credential_can_delete_it(scene, monkeypatc
     machine = next(item for item in scene.resources if item["type"] in tokens.MACHINES)
     scene.pending = [{"type": "creating", "resource": machine}]
     delete = Mock(return_value="deleted")
-    monkeypatch.setattr(f"talos_stacks.engine.recovery.{scene.kind}_orphans.delete_orphan", delete)
+    monkeypatch.setattr(f"talos_stacks.platforms.{scene.kind}.orphans.delete_orphan", delete)
     with pytest.raises(PulumiError, match=scene.name):
         recover.recover(STACK, force=True)
     assert scene.pending and not delete.called
@@ -363,9 +363,7 @@ def test_orphan_stays_pending_while_the_platform_does_not_answer(scene, monkeypa
     machine = next(item for item in scene.resources if item["type"] in tokens.MACHINES)
     scene.pending = [{"type": "creating", "resource": machine}]
     scene.restrict = lambda *_: httpx.Response(503, json={})
-    monkeypatch.setattr(
-        f"talos_stacks.engine.recovery.{scene.kind}_orphans.delete_orphan", Mock(return_value="it stays")
-    )
+    monkeypatch.setattr(f"talos_stacks.platforms.{scene.kind}.orphans.delete_orphan", Mock(return_value="it stays"))
     with pytest.raises(PulumiError, match="recover --stack lab --leave-orphans"):
         recover.recover(STACK, force=True)
     assert scene.pending

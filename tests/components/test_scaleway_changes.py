@@ -13,14 +13,13 @@ import pytest
 
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.gateway import Gateway
-from talos_stacks.engine.recovery.scaleway_orphans import delete_orphan
 from talos_stacks.state import resource_kind
 from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
-from tests.engine.recovery.interrupted import InterruptedStack
+from tests.engine.recovery.interrupted import InterruptedStack, delete_orphan
 from tests.simulator.scaleway_api import LabApi, answer_with
 
 pytestmark = pytest.mark.slow
@@ -373,7 +372,7 @@ def test_recovery_deletes_the_twin_of_an_interrupted_instance(
     before, server = inventory(stack), stack.resource("Server", WORKER)
     drift(stack, lambda things, entry: things.update({f"fr-par-1/{ID}": entry | {"stopped": is_stopped}}))
     monkeypatch.setattr(InterruptedStack, "deployment", lambda _: {"resources": [*stack.state.values()]})
-    assert delete_orphan(InterruptedStack(), server) == "it existed at Scaleway and was deleted"
+    assert delete_orphan(server) == "it existed at Scaleway and was deleted"
     assert inventory(stack) == before
 
 

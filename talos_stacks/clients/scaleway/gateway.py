@@ -5,19 +5,11 @@ from dataclasses import dataclass, replace
 from http import HTTPStatus
 
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
+from talos_stacks.core.ports import PortForward
 
 _REJECTED = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED}
 DISCARD_PORT = 9
 """The private port of a suspended port forward. Talos does not listen on it."""
-
-
-@dataclass(frozen=True)
-class PortForward:
-    """A TCP port forward from a public port of the gateway to a private address and port."""
-
-    public: int
-    address: str
-    private: int
 
 
 @dataclass(frozen=True)

@@ -1,19 +1,17 @@
-"""What ``port_forwards`` needs from the gateway of any platform."""
+"""The base class of the gateways that forward public ports to the nodes of a stack."""
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, suppress
 from functools import partial
 from typing import ClassVar, Self
 
-from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core import tokens
 from talos_stacks.core.polling import poll
-from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.core.ports import TALOS_API_PORT, PortForward
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node import PortForwardMode
@@ -22,6 +20,9 @@ from talos_stacks.topology.port_forwards import GatewayPort
 _PROBE_SECONDS = 5.0
 _RETRY_SECONDS = 0.5
 _APPLY_SECONDS = 15.0
+
+StateSource = Callable[[], StateIndex]
+"""Reads the stack's state again, which an update changes while the ports are open. Raises PortForwardError."""
 
 
 class PortForwardError(Exception):
@@ -43,9 +44,8 @@ class Gateway(ABC):
     closed_message: ClassVar[str]
     """Says that the leftover ports of ``{stack}`` were closed."""
 
-    def __init__(self, topology: Topology, stack: PulumiStack | None = None) -> None:
-        """Only ``close`` needs the ``stack``, and only with ``open: true``."""
-        self._stack = stack
+    def __init__(self, topology: Topology, read_state: StateSource) -> None:
+        self._state_source = read_state
         self.unchecked: list[PortForward] = []
         """The forwards that the last ``close`` has left open without knowing what answers behind them."""
         self._address = str(topology.platform.gateway_addresses[0])
@@ -61,7 +61,7 @@ class Gateway(ABC):
 
     @classmethod
     @abstractmethod
-    def of(cls, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> Self:
+    def of(cls, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> Self:
         """Return the gateway of a stack. Raises UntrustedError."""
 
     @classmethod
@@ -124,11 +124,7 @@ class Gateway(ABC):
         return configured_addresses(await self._read_state())
 
     async def _read_state(self) -> StateIndex:
-        assert self._stack  # noqa: S101 - ``of`` passes it
-        try:
-            return StateIndex.of_deployment(await asyncio.to_thread(self._stack.deployment))
-        except PulumiError as error:
-            raise PortForwardError(f"cannot read the state: {error}") from None
+        return await asyncio.to_thread(self._state_source)
 
     async def _unprotected(self, forwards: Collection[PortForward]) -> list[PortForward]:
         """Return the forwards that may lead to a machine that asks for no client certificate.

@@ -6,10 +6,8 @@ from typing import Self, cast
 
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.openstack_forwards import FloatingIp
-from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, as_forwards
-from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT, PortForward
+from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, StateSource, as_forwards
 from talos_stacks.machineconfig.ingress import security_group_rules
 from talos_stacks.platforms.clients import openstack_login, platform_client
 from talos_stacks.state import StateIndex
@@ -58,8 +56,8 @@ class OpenStackGateway(Gateway):
     audience = "THE NETWORKS IN firewall.talosApi"
     closed_message = "closed the port forwards of {stack} that only an update needs"
 
-    def __init__(self, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> None:
-        super().__init__(topology, stack)
+    def __init__(self, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> None:
+        super().__init__(topology, read_state)
         self._restricted_ports = {TALOS_API_PORT, KUBERNETES_API_PORT} - _public_ports(topology)
         self._obsolete = set(as_forwards(obsolete_ports(topology)))
         self._kept: set[PortForward] = set()
@@ -76,9 +74,9 @@ class OpenStackGateway(Gateway):
         return cast(OpenStackSettings, topology.platform).gateway is not None
 
     @classmethod
-    def of(cls, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> Self:
+    def of(cls, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> Self:
         """Return the gateway, which keeps its token between calls."""
-        return cls(stack, topology, secret, state)
+        return cls(topology, secret, state, read_state)
 
     @classmethod
     async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:

@@ -13,13 +13,13 @@ import contextlib
 import sys
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
+from functools import partial
 from ipaddress import IPv4Address
 from typing import Any
 
-from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import write_message
-from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.core.ports import TALOS_API_PORT, PortForward
 from talos_stacks.engine.ports import port_leases
 from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, as_forwards, configured_addresses
 from talos_stacks.engine.ports.openstack_gateway import OpenStackGateway
@@ -67,7 +67,7 @@ class PortForwards:
         if purpose not in (Purpose.UPDATE, Purpose.PREVIEW):
             topology = with_deployed_api(topology, state)
         with _translate_untrusted():
-            self.gateway = _GATEWAYS[topology.platform.kind].of(stack, topology, secret, state)
+            self.gateway = _GATEWAYS[topology.platform.kind].of(topology, secret, state, partial(_read_state, stack))
         self._stack = stack
         self._topology = topology
         self._purpose = purpose

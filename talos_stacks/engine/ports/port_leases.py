@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Self
 
-from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.core.polling import poll
+from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.ports.gateway import Gateway
 
 POLL_SECONDS = 3.0

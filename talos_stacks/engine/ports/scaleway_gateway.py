@@ -7,10 +7,8 @@ from typing import Self, cast
 
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway import gateway as api
-from talos_stacks.clients.scaleway.gateway import PortForward
-from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.engine.ports.gateway import Gateway, PortForwardError
-from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.core.ports import TALOS_API_PORT, PortForward
+from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, StateSource
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import ScalewaySettings, Topology
@@ -27,8 +25,8 @@ class ScalewayGateway(Gateway):
     audience = "THE WHOLE INTERNET"
     closed_message = "the nodes of {stack} were still open to the Internet; closed their ports"
 
-    def __init__(self, topology: Topology, key: str, stack: PulumiStack | None = None) -> None:
-        super().__init__(topology, stack)
+    def __init__(self, topology: Topology, key: str, read_state: StateSource) -> None:
+        super().__init__(topology, read_state)
         self._settings = cast(ScalewaySettings, topology.platform)
         self._key = key
 
@@ -38,14 +36,14 @@ class ScalewayGateway(Gateway):
         return topology.platform.port_forward_mode in (*modes, True)
 
     @classmethod
-    def of(cls, stack: PulumiStack, topology: Topology, secret: str, state: StateIndex) -> Self:
+    def of(cls, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> Self:
         """Return the gateway, which reads the state again when it closes the forwards."""
-        return cls(topology, secret, stack)
+        return cls(topology, secret, read_state)
 
     @classmethod
     async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:
         """Return when each PAT rule was created. Raises PortForwardError."""
-        gateway = cls(topology, secret)
+        gateway = cls(topology, secret, lambda: state)
         with gateway.translate_errors():
             async with gateway._connect() as client:
                 rules = await client.ports()

@@ -6,45 +6,40 @@ It holds no data, because a node is configured only after its server is in the s
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.core.errors import OperationError
 from talos_stacks.core.polling import poll
-from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
-from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.clients import deployed_openstack_login, platform_client
-from talos_stacks.project import PROJECT
-from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.state import StateIndex, StateResource
 
-_SECRET_CONFIG = f"{PROJECT}:openstackSecret"
 _POLL_INTERVAL, _DELETE_TIMEOUT = 1.0, 300.0  # seconds
 
 
-def delete_orphan(stack: PulumiStack, resource: Resource, state: StateIndex | None = None) -> str:
-    """Delete the orphan of a pending ``resource`` and describe the outcome. Raises OrphanError.
+def delete_orphan(pending: StateResource, state: StateIndex, read_config: Callable[[str], Any]) -> str:
+    """Delete the orphan of a pending resource, and describe the outcome. Raises OperationError.
 
-    The result is "" if the orphan cannot be identified. ``state`` takes the place of the stored state.
+    The result is "" if the orphan cannot be identified. ``read_config`` returns a decrypted value of the stack file.
     """
-    pending = StateResource.of(resource)
     inputs, kind = pending.inputs, pending.kind
     if kind not in ("Instance", "Port"):
         return ""
-    resources = state or StateIndex.of_deployment(stack.deployment())
-    known_ids = {str(item.id) for item in resources}
+    known_ids = {str(item.id) for item in state}
     groups = inputs.get("securityGroupIds") or [hints.get("group") for hints in inputs.get("schedulerHints") or ()]
     group = next((group for group in groups if group in known_ids), None)
-    secret = decrypted_config(stack).get(_SECRET_CONFIG, {}).get("value")
-    login = deployed_openstack_login(resources.provider_inputs(pending), secret) if secret else None
+    secret = read_config("openstackSecret")
+    login = deployed_openstack_login(state.provider_inputs(pending), secret) if secret else None
     if not group or login is None:
         return ""
     delete = _delete_servers if kind == "Instance" else _delete_ports
     try:
-        count = asyncio.run(delete(platform_client(login, resources), group, inputs["name"], known_ids))
+        count = asyncio.run(delete(platform_client(login, state), group, inputs["name"], known_ids))
     except CloudError as error:
-        raise OrphanError(f"it may exist in OpenStack and could not be deleted: {error}") from None
+        raise OperationError(f"it may exist in OpenStack and could not be deleted: {error}") from None
     return "it existed in OpenStack and was deleted" if count else "it does not exist in OpenStack"
 
 

@@ -1,14 +1,17 @@
 """Clean up after the operations that an interrupted update has left pending."""
 
 from collections.abc import Mapping
+from functools import cache, partial
 from importlib import import_module
 from typing import Any
 
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
-from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
 from talos_stacks.engine.stack import PulumiError, PulumiStack
-from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.project import PROJECT
+from talos_stacks.state import StateIndex, StateResource
 
 _REPEATABLE = {
     "pulumi",
@@ -104,7 +107,7 @@ def clean_up_operation(
     lines = [f"no longer pending, interrupted while {operation['type']}: {resource.type} {resource.name}"]
     if can_leave_orphan(operation):
         try:
-            lines.append(f"  {_handle_orphan(stack, operation['resource'], state)}")
+            lines.append(f"  {_handle_orphan(stack, resource, state)}")
         except OrphanError as error:
             if not may_leave_orphan:
                 raise
@@ -112,15 +115,25 @@ def clean_up_operation(
     return lines
 
 
-def _handle_orphan(stack: PulumiStack, entry: Resource, state: StateIndex | None) -> str:
+def _handle_orphan(stack: PulumiStack, resource: StateResource, state: StateIndex | None) -> str:
     from talos_stacks.topology.platforms import PLATFORMS  # slow to import, like the modules that delete orphans
 
-    resource = StateResource.of(entry)
+    config = cache(partial(decrypted_config, stack))
+
+    def read_config(key: str) -> Any:
+        item = config().get(f"{PROJECT}:{key}", {})
+        return item.get("objectValue", item.get("value"))
+
     for kind in PLATFORMS.values():
         if kind.provider and resource.package == kind.provider.package:
-            module = import_module(f".{kind.module_name}_orphans", __package__)
-            if outcome := module.delete_orphan(stack, entry, state):
-                return str(outcome)
+            module = import_module(f"talos_stacks.platforms.{kind.module_name}.orphans")
+            state = state or StateIndex.of_deployment(stack.deployment())
+            try:
+                outcome: str = module.delete_orphan(resource, state, read_config)
+            except OperationError as error:
+                raise OrphanError(str(error)) from None
+            if outcome:
+                return outcome
     return (
         "it may exist without being in the state; if the next update reports that it already exists, check that the"
         " interrupted update created it, because one that was there before may have data. Only if it did,"

@@ -7,19 +7,18 @@ a node is configured only after its VM is in the state.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
+from talos_stacks.core.errors import OperationError
 from talos_stacks.core.polling import poll
-from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
-from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.machinery.values import get
 from talos_stacks.platforms.clients import deployed_proxmox_login, platform_client
-from talos_stacks.project import PROJECT, is_simulated
-from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.project import is_simulated
+from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.vm_uuids import known_uuids
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
@@ -27,44 +26,41 @@ _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
 """The inputs that identify the VM."""
 
 
-def delete_orphan(stack: PulumiStack, resource: Resource, state: StateIndex | None = None) -> str:
-    """Delete the orphan of a pending ``resource`` and describe the outcome. Raises OrphanError.
+def delete_orphan(pending: StateResource, state: StateIndex, read_config: Callable[[str], Any]) -> str:
+    """Delete the orphan of a pending resource, and describe the outcome. Raises OperationError.
 
-    The result is "" if the orphan cannot be identified. ``state`` takes the place of the stored state.
+    The result is "" if the orphan cannot be identified. ``read_config`` returns a decrypted value of the stack file.
     """
-    pending = StateResource.of(resource)
     inputs = pending.inputs
     # A lab's Proxmox VE API deletes nothing.
     if is_simulated() or pending.kind != "VmLegacy" or not all(inputs.get(key) for key in _IDENTITY):
         return ""
-    resources = state or StateIndex.of_deployment(stack.deployment())
-    config = decrypted_config(stack)
-    if not _is_unclaimed(inputs, resources) or _is_adopted(pending, config):
+    if not _is_unclaimed(inputs, state) or _is_adopted(pending, read_config("cluster")):
         return ""
-    token = get(config, f"{PROJECT}:proxmoxApiToken", "value")
-    login = deployed_proxmox_login(resources.provider_inputs(pending), token)
+    token = read_config("proxmoxApiToken")
+    login = deployed_proxmox_login(state.provider_inputs(pending), token)
     if login is None:
         return ""
-    client = platform_client(login, resources)
+    client = platform_client(login, state)
     try:
-        return asyncio.run(_delete(client, inputs, known_uuids(resources)))
+        return asyncio.run(_delete(client, inputs, known_uuids(state)))
     except ProxmoxError as error:
         reason = str(error)
     except TimeoutError:
         reason = f"it is still busy after {_TIMEOUT:.0f} s"
-    raise OrphanError(f"it may exist in Proxmox VE as VM {int(inputs['vmId'])} and could not be deleted: {reason}")
+    raise OperationError(f"it may exist in Proxmox VE as VM {int(inputs['vmId'])} and could not be deleted: {reason}")
 
 
-def _is_unclaimed(inputs: Mapping[str, Any], resources: StateIndex) -> bool:
+def _is_unclaimed(inputs: Mapping[str, Any], state: StateIndex) -> bool:
     """Return whether the state has the VM's pool, and no VM with its ID but one that a replacement has deleted."""
-    existing = [item for item in resources if not item.is_pending_replacement or item.is_retained]
+    existing = [item for item in state if not item.is_pending_replacement or item.is_retained]
     known = {(item.kind, item.id) for item in existing}
     return ("PoolLegacy", inputs["poolId"]) in known and ("VmLegacy", str(int(inputs["vmId"]))) not in known
 
 
-def _is_adopted(resource: StateResource, config: Mapping[str, Any]) -> bool:
+def _is_adopted(resource: StateResource, cluster: object) -> bool:
     """Return whether the stack file imports the node's VM, or a VM with its ID."""
-    nodes = get(config, f"{PROJECT}:cluster", "objectValue", "nodes") or ()
+    nodes = get(cluster, "nodes") or ()
     name, vm_id = resource.name, resource.inputs["vmId"]
     return any(get(node, "adopt") and (node.get("name") == name or node.get("vmId") == vm_id) for node in nodes)
 

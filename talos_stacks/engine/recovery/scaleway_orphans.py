@@ -6,37 +6,32 @@ orphan, because its dependents are created only after it is in the state.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.instances import delete_server
-from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
-from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.core.errors import OperationError
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
-from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex, StateResource
 
-_SECRET_KEY_CONFIG = f"{PROJECT}:scalewaySecretKey"
 
+def delete_orphan(pending: StateResource, state: StateIndex, read_config: Callable[[str], Any]) -> str:
+    """Delete the orphan of a pending resource, and describe the outcome. Raises OperationError.
 
-def delete_orphan(stack: PulumiStack, resource: Mapping[str, Any], state: StateIndex | None = None) -> str:
-    """Delete the orphan of a pending ``resource`` and describe the outcome. Raises OrphanError.
-
-    The result is "" if the orphan cannot be identified. ``state`` takes the place of the stored state.
+    The result is "" if the orphan cannot be identified. ``read_config`` returns a decrypted value of the stack file.
     """
-    pending = StateResource.of(resource)
     inputs, kind = pending.inputs, pending.kind
     # A private NIC needs no tags, because it belongs to one of the stack's Instances.
     list_request = _list_request(kind, inputs) if inputs.get("tags") or kind == "PrivateNic" else None
-    key = decrypted_config(stack).get(_SECRET_KEY_CONFIG, {}).get("value") if list_request else None
+    key = read_config("scalewaySecretKey") if list_request else None
     if not list_request or not key:
         return ""
-    known_ids = {_bare_id(str(item.id)) for item in state or StateIndex.of_deployment(stack.deployment())}
+    known_ids = {_bare_id(str(item.id)) for item in state}
     try:
         count = asyncio.run(_delete(key, *list_request, inputs, known_ids))
     except ScalewayError as error:
-        raise OrphanError(f"it may exist at Scaleway and could not be deleted: {error}") from None
+        raise OperationError(f"it may exist at Scaleway and could not be deleted: {error}") from None
     return "it existed at Scaleway and was deleted" if count else "it does not exist at Scaleway"
 
 

@@ -1,14 +1,27 @@
-"""Check whether any cluster uses a Scaleway private network."""
+"""Find the clusters that use a private network, by the tags that they put on the addresses that they reserve."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from urllib.parse import urlencode
 
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names, plural
-from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
+
+CLUSTER_TAG = "talos-stacks"
+"""The tag that the guard searches for."""
+_STACK = "stack="
+
+
+def tags_for_stack(stack: str) -> tuple[str, str]:
+    """Return the tags for the resources that a stack's cluster reserves."""
+    return CLUSTER_TAG, f"{_STACK}{stack}"
+
+
+def stack_from_tags(tags: Sequence[str]) -> str:
+    """Return the name of the stack in a resource's tags."""
+    return next((tag.removeprefix(_STACK) for tag in tags if tag.startswith(_STACK)), "another stack")
 
 
 async def count_addresses(network: str, secret_key: str, project: str) -> Counter[str]:

@@ -1,15 +1,11 @@
-"""Inputs of the Guard resource, and the tags that clusters put on the addresses that they reserve."""
+"""Inputs of the Guard resource."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 from talos_stacks.lifecycle.inputs import ResourceInputs, check_inputs, wire
-
-CLUSTER_TAG = "talos-stacks"
-"""The tag that the guard searches for."""
-_STACK = "stack="
 
 
 @dataclass(frozen=True)
@@ -18,16 +14,6 @@ class GuardedNetwork(ResourceInputs):
 
     network: str = field(metadata=wire("network", str))
     gateway: str | None = field(default=None, metadata=wire("gateway", str, optional=True))
-
-
-def tags_for_stack(stack: str) -> tuple[str, str]:
-    """Return the tags for the resources that a stack's cluster reserves."""
-    return CLUSTER_TAG, f"{_STACK}{stack}"
-
-
-def stack_from_tags(tags: Sequence[str]) -> str:
-    """Return the name of the stack in a resource's tags."""
-    return next((tag.removeprefix(_STACK) for tag in tags if tag.startswith(_STACK)), "another stack")
 
 
 failures = partial(check_inputs, kinds=GuardedNetwork.property_types(), resource="Guard")

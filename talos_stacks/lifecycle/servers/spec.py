@@ -3,19 +3,28 @@
 import contextlib
 import os
 import re
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
-from enum import Enum, auto
+from collections.abc import Iterable
+from collections.abc import Iterator
+from dataclasses import dataclass
+from dataclasses import replace
+from enum import Enum
+from enum import auto
 from importlib.util import find_spec
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import IPv4Address
+from ipaddress import IPv6Address
+from ipaddress import ip_address
 from typing import Self
 from uuid import UUID
-
-from talos_stacks.machineconfig.schematic import Schematic, disk_image, installed_release
-from talos_stacks.topology import Node, Topology
+from talos_stacks.machineconfig.schematic import Schematic
+from talos_stacks.machineconfig.schematic import disk_image
+from talos_stacks.machineconfig.schematic import installed_release
+from talos_stacks.topology import Node
+from talos_stacks.topology import Topology
 from talos_stacks.topology.links import vlan_name
 from talos_stacks.topology.platforms.bare_metal.rules import boot_port
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
+import socket
+from talos_stacks.core.ports import TALOS_API_PORT
 
 POWER_CYCLE = "TALOS_STACKS_POWER_CYCLE"
 """The environment variable that names, separated by commas, the new nodes whose running servers may be powered off."""
@@ -113,6 +122,7 @@ _PLACEHOLDER_SERIAL = re.compile(
     re.IGNORECASE,
 )
 _PLACEHOLDER_UUID = re.compile(r"(.)\1*|03000200040005000006000700080009|00020003000400050006000700080009")
+_CONNECT_SECONDS = 5.0
 
 
 class Answer(Enum):
@@ -164,3 +174,12 @@ def identifiers(uuid: str | None, serials: Iterable[str | None]) -> set[str]:
     except ValueError:
         return found
     return found if _PLACEHOLDER_UUID.fullmatch(parsed.hex) else found | {parsed.bytes.hex(), parsed.bytes_le.hex()}
+
+
+def is_reachable(node: Node) -> bool:
+    """Return whether a node accepts connections on the Talos API port."""
+    try:
+        with socket.create_connection((str(node.address), TALOS_API_PORT), timeout=_CONNECT_SECONDS):
+            return True
+    except OSError:
+        return False

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.scaleway import Client, ScalewayError, instances
-from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, PortForward, default_routes
+from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, default_routes
 from talos_stacks.core.errors import OperationError
+from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.recovery.orphans import OrphanError
-from talos_stacks.engine.recovery.scaleway_orphans import delete_orphan
 from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
 from tests.advice.reading import named_in
 from tests.contract.scaleway.recordings import (
@@ -26,7 +26,7 @@ from tests.contract.scaleway.recordings import (
     cassette,
     find,
 )
-from tests.engine.recovery.interrupted import TAGS, InterruptedStack
+from tests.engine.recovery.interrupted import TAGS, delete_orphan
 from tests.simulator.scaleway_api import answer_with
 
 Play = Callable[[Iterable[Exchange]], Replay]
@@ -128,14 +128,14 @@ def test_root_volume_that_outlives_its_orphaned_instance_is_named(play: Play) ->
     failing = [replace(item, status=403, body={}) if item.method == "DELETE" else item for item in ending]
     play([tagged(running.as_list("servers", "server")), running, *failing])
     with pytest.raises(OrphanError, match=running.body["server"]["volumes"]["0"]["id"]):
-        delete_orphan(InterruptedStack(), pending("Server", name=running.body["server"]["name"]))
+        delete_orphan(pending("Server", name=running.body["server"]["name"]))
 
 
 def test_orphaned_instance_is_terminated_with_its_root_volume(play: Play) -> None:
     (terminate,) = (item for item in find(NIC, "POST", "action") if item.sent == {"action": "terminate"})
     running, *ending = cassette(NIC)[cassette(NIC).index(terminate) - 1 :]
     replay = play([tagged(running.as_list("servers", "server")), running, *ending])
-    assert delete_orphan(InterruptedStack(), pending("Server", name=running.body["server"]["name"])) == DELETED
+    assert delete_orphan(pending("Server", name=running.body["server"]["name"])) == DELETED
     root = running.body["server"]["volumes"]["0"]["id"]
     assert (replay.requests[-1].method, replay.requests[-1].url.path) == (
         "DELETE",
@@ -146,7 +146,7 @@ def test_orphaned_instance_is_terminated_with_its_root_volume(play: Play) -> Non
 def test_instance_in_a_private_network_is_never_an_orphan(play: Play) -> None:
     attached = next(item for item in find(NIC, "GET", "servers/ID") if item.body["server"]["private_nics"])
     play([tagged(attached.as_list("servers", "server"))])
-    outcome = delete_orphan(InterruptedStack(), pending("Server", name=attached.body["server"]["name"]))
+    outcome = delete_orphan(pending("Server", name=attached.body["server"]["name"]))
     assert outcome == "it does not exist at Scaleway"
 
 
@@ -155,7 +155,7 @@ def test_orphaned_private_nic_is_deleted(play: Play) -> None:
     (nic,) = listed.body["private_nics"]
     play([listed, *find(NIC, "DELETE", "private_nics/ID")])
     ids = {"serverId": f"{ZONE}/{nic['server_id']}", "privateNetworkId": f"fr-par/{nic['private_network_id']}"}
-    assert delete_orphan(InterruptedStack(), pending("PrivateNic", tags=None, **ids)) == DELETED
+    assert delete_orphan(pending("PrivateNic", tags=None, **ids)) == DELETED
 
 
 @pytest.mark.parametrize(("kind", "wrapper"), [("Image", "image"), ("Snapshot", None), ("Volume", None)])
@@ -164,7 +164,7 @@ def test_orphaned_storage_is_found_by_name(play: Play, kind: str, wrapper: str |
     deleted = find(IMAGE, "DELETE", f"{key}/ID")[0]
     listed = find(IMAGE, "GET", deleted.url.path)[0].as_list(key, wrapper)
     play([tagged(listed), deleted])
-    assert delete_orphan(InterruptedStack(), pending(kind, name=listed.body[key][0]["name"])) == DELETED
+    assert delete_orphan(pending(kind, name=listed.body[key][0]["name"])) == DELETED
 
 
 def test_orphaned_address_is_found_despite_its_prefix_length(play: Play) -> None:
@@ -172,6 +172,4 @@ def test_orphaned_address_is_found_despite_its_prefix_length(play: Play) -> None
     listed = find(ADDRESSES, "GET", deleted.url.path)[0].as_list("ips")
     play([tagged(listed), deleted])
     address, sources = listed.body["ips"][0]["address"].partition("/")[0], [{"privateNetworkId": "fr-par/network"}]
-    assert (
-        delete_orphan(InterruptedStack(), pending("Ip", address=address, region="fr-par", sources=sources)) == DELETED
-    )
+    assert delete_orphan(pending("Ip", address=address, region="fr-par", sources=sources)) == DELETED

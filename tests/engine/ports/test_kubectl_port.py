@@ -2,8 +2,8 @@
 
 import pytest
 
-from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.core import tokens
+from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.ports.port_forwards import Purpose, open_since
 from talos_stacks.state import StateIndex
 from talos_stacks.state.open_port import OPEN_PORT

@@ -11,8 +11,8 @@ from unittest.mock import AsyncMock, Mock, call
 
 import pytest
 
-from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.core.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS
+from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.lock_holders import LockHolder, require_dead_holders

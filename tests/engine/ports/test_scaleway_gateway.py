@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.core import tokens
+from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.ports import gateway, port_access
 from talos_stacks.engine.ports.scaleway_gateway import ScalewayGateway
 from talos_stacks.simulator.fake_providers.store import Store

@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.engine.recovery.pending_operations import clean_up_operation
 from talos_stacks.engine.stack import PulumiStack
 
 TAGS = ["talos-stacks", "stack=staging"]
@@ -20,3 +21,9 @@ class InterruptedStack(PulumiStack):
 
     def deployment(self) -> dict[str, Any]:
         return {"resources": [{"id": f"fr-par-1/{IN_STATE}"}]}
+
+
+def delete_orphan(resource: dict[str, Any]) -> str:
+    """Clean up after the interrupted creation of a resource, and return the outcome. Raises OrphanError."""
+    operation = {"type": "creating", "resource": resource}
+    return clean_up_operation(InterruptedStack(), operation, may_leave_orphan=False)[1].strip()

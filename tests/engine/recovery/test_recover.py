@@ -13,6 +13,7 @@ import pytest
 
 from talos_stacks.cli.deployed import backend, pulumi
 from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import OperationError
 from talos_stacks.engine import lock_holders, state_store, statefiles
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.processes import User, current_user
@@ -198,7 +199,7 @@ def test_pulumi_keeps_a_creation_pending_while_it_checks_the_lock(stack, monkeyp
     state["checkpoint"]["latest"]["pending_operations"] = [{"type": "creating", "resource": volume}]
     file.write_text(json.dumps(state))
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: os.environ["AWS_ENDPOINT_URL"])
-    monkeypatch.setattr(scaleway_orphans, "delete_orphan", Mock(side_effect=[OrphanError("status 500"), "deleted"]))
+    monkeypatch.setattr(scaleway_orphans, "delete_orphan", Mock(side_effect=[OperationError("status 500"), "deleted"]))
     with pytest.raises(OrphanError):
         recover(stack, force=False)
     assert "  deleted" in recover(stack, force=False) and not stack.deployment().get("pending_operations")

@@ -10,7 +10,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Call
 from talos_stacks.engine.plugin.resources.guard import GuardResource
 from talos_stacks.lifecycle.foundation_guard import check
-from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
+from talos_stacks.lifecycle.foundation_guard.check import tags_for_stack
 from tests.simulator.scaleway_api import answer_with
 
 NETWORK = "fr-par/6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"

@@ -1,7 +1,6 @@
 """Check connectivity to the Image Factory and to bare-metal nodes, and the local clock."""
 
 import os
-import socket
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +15,7 @@ from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.servers.steps import is_reachable
 from talos_stacks.topology import IMAGE_FACTORY, Node
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
@@ -81,12 +81,3 @@ def _proxied_nodes(subject: CheckTarget, nodes: list[Node]) -> list[Node]:
     except CliError:
         return []
     return [answer.node for answer in answers if not answer.error]
-
-
-def is_reachable(node: Node) -> bool:
-    """Return whether a node accepts connections on the Talos API port."""
-    try:
-        with socket.create_connection((str(node.address), TALOS_API_PORT), timeout=_TIMEOUT_SECONDS):
-            return True
-    except OSError:
-        return False

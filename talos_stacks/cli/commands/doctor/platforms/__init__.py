@@ -49,12 +49,13 @@ def check_platform(subject: CheckTarget) -> Iterator[Finding]:
 def _platform_check(stack: StackFile, topology: Topology | None) -> _Check:
     """Import the ``check`` of the platform's module on demand, because httpx is slow to import."""
     if topology is None:
-        from talos_stacks.cli.commands.doctor.platforms import scaleway
+        from talos_stacks.cli.commands.doctor.platforms.scaleway import check_foundation
 
         foundation = read_foundation(stack)
         assert foundation is not None  # noqa: S101 - a stack file has a cluster or a foundation
-        return partial(scaleway.check_foundation, foundation)
-    return partial(import_module(f".{PLATFORMS[topology.platform.kind].module_name}", __package__).check, topology)
+        return partial(check_foundation, foundation)
+    module = import_module(f"talos_stacks.platforms.{PLATFORMS[topology.platform.kind].module_name}.doctor")
+    return partial(module.check, topology)
 
 
 def _access(stack: StackFile, names: Iterable[str]) -> Access:
