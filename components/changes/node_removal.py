@@ -5,7 +5,7 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.lifecycle.health.quorum import majority
-from talos_stacks.lifecycle.servers.spec import describe_boot
+from talos_stacks.platforms.bare_metal.servers import describe_boot
 from talos_stacks.topology import Topology
 
 _IF_DEAD = "a dead machine is removed through the other nodes, without a drain or a reset"

@@ -8,7 +8,7 @@ import pulumi
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import Finding
-from talos_stacks.lifecycle.foundation_guard.check import count_addresses, describe_users
+from talos_stacks.platforms.scaleway.network_users import count_addresses, describe_users
 from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.erasures import (
     describe_foundation_data,

@@ -9,7 +9,6 @@ from typing import Any
 import pulumi
 
 from talos_stacks.findings import Finding, FindingsError, plural
-from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks import check_secret_values
 from talos_stacks.machineconfig.checks.new_findings import split_findings
@@ -24,6 +23,7 @@ from talos_stacks.migration.kubeadm.preflight_inputs import (
 from talos_stacks.migration.lost_state import as_import, check_rebuildable
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.migration.validation import validate_stack
+from talos_stacks.platforms.bare_metal.servers import check_redfish_extra
 from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.state.provider_environment import conflicting_variables

@@ -13,7 +13,7 @@ from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.servers.spec import describe_boot
+from talos_stacks.platforms.bare_metal.servers import describe_boot
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of

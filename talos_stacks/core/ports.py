@@ -1,4 +1,4 @@
-"""Default ports of the APIs on a node."""
+"""The default ports of the APIs on a node, and a port forward to one."""
 
 from dataclasses import dataclass
 

@@ -16,7 +16,7 @@ BARE_COMMAND = re.compile(rf"(?<!-- )talos-stacks (?:{'|'.join(STACK_COMMANDS)}|
 NOT_ADVICE = {
     "talos_stacks/cli/commands/new/__init__.py": "The stack is new, so it has no lab, and each step names it",
     "talos_stacks/cli/deployed/replacements.py": "The message of an update in the stack's history",
-    "talos_stacks/platforms/proxmox/vm_identity.py": "Every caller puts the command in backticks",
+    "talos_stacks/platforms/proxmox/guests.py": "Every caller puts the command in backticks",
     "talos_stacks/engine/plain_hints.py": "The patterns that find a command",
     "talos_stacks/simulator/lab/exec.py": "The way into the lab itself",
     "talos_stacks/topology/hints.py": "A mention without its arguments",

@@ -8,9 +8,10 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.commands.cost import bill
-from talos_stacks.cli.commands.cost.bill import Part, PriceList
-from talos_stacks.cli.commands.cost.platforms import PLATFORMS, scaleway
+from talos_stacks.cli.commands.cost import PLATFORMS
+from talos_stacks.platforms import bill
+from talos_stacks.platforms.bill import Part, PriceList
+from talos_stacks.platforms.scaleway import cost
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.platforms.scaleway.foundation import load_foundation
 from tests.cli.support import ROOT, Run
@@ -53,7 +54,7 @@ def test_existing_foundation_resources_are_not_billed() -> None:
     raw["database"] = {"id": ID, "password": {"secret": ID}}
     raw["buckets"] = {"uploads": {"id": "of-before"}}
     raw["registry"]["id"] = raw["secrets"]["session-key"]["id"] = ID
-    assert list(scaleway.foundation_parts(load_foundation(raw))) == []
+    assert list(cost.foundation_parts(load_foundation(raw))) == []
 
 
 def test_each_boot_image_is_on_the_bill_once() -> None:
@@ -63,7 +64,7 @@ def test_each_boot_image_is_on_the_bill_once() -> None:
         raw["nodes"].append({**raw["nodes"][0], "name": "worker-02", "role": "worker", "address": "172.16.20.22"})
         raw["nodes"][2]["image"] = "same"
 
-    snapshots = [part for part in scaleway.parts(load(valid("scaleway", mixed))) if "Snapshot" in part.product]
+    snapshots = [part for part in cost.parts(load(valid("scaleway", mixed))) if "Snapshot" in part.product]
     assert len(snapshots) == 2
 
 

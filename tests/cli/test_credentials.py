@@ -25,8 +25,9 @@ from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.engine.provider_credentials import credentials, platform_access
 from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
-from talos_stacks.engine.recovery import openstack_orphans, recover
+from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.platforms.openstack import orphans
 from talos_stacks.simulator.cloud import proxmox
 from talos_stacks.simulator.cloud.openstack import api as keystone
 from talos_stacks.simulator.fake_providers.proxmoxve import site
@@ -339,8 +340,8 @@ def test_only_recover_drops_pending_operations_and_it_cleans_up_with_the_new_cre
     scene.pending = [{"type": "creating", "resource": machine}]
     with pytest.raises(PulumiError, match="talos-stacks recover"):
         credentials.store_credentials(STACK)
-    monkeypatch.setattr(openstack_orphans, "platform_client", client := Mock())
-    monkeypatch.setattr(openstack_orphans, "_delete_servers", AsyncMock(return_value=1))
+    monkeypatch.setattr(orphans, "platform_client", client := Mock())
+    monkeypatch.setattr(orphans, "_delete_servers", AsyncMock(return_value=1))
     recover.recover(STACK, force=False)
     login = vars(client.call_args.args[0]).values()
     assert "a" * 32 in str(login) and scene.secret in str(login) and len(scene.imports) == 1 and not scene.pending

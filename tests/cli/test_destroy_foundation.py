@@ -8,7 +8,7 @@ import yaml
 
 from talos_stacks.cli.commands import destroy
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.foundation_guard.check import tags_for_stack
+from talos_stacks.platforms.scaleway.network_users import tags_for_stack
 from talos_stacks.state import urn_name
 from tests.simulator.scaleway_api import answer_with
 from tests.topology.samples import staging

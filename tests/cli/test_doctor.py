@@ -14,8 +14,7 @@ import pytest
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
 from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
-from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes
-from talos_stacks.cli.commands.doctor.proxy import check_proxy
+from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes, check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
 from talos_stacks.engine.shims import write_script
@@ -212,7 +211,7 @@ def test_proxy_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("system", ["Darwin", "Linux"])
 def test_ca_bundle_gets_a_notice_where_the_providers_ignore_it(checkout, run, system, tmp_path, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.macos_hints.platform", SimpleNamespace(system=lambda: system))
+    monkeypatch.setattr("talos_stacks.core.macos_hints.platform", SimpleNamespace(system=lambda: system))
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "bundle.pem"))
     (checkout / "Pulumi.other.yaml").touch()
     hint = diagnose(run).get("CAs", {}).get("hint", "")

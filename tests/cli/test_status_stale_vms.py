@@ -5,16 +5,15 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.cli.commands.status import offline_hosts
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
-from talos_stacks.cli.commands.status.offline_hosts import query_offline_hosts
-from talos_stacks.cli.commands.status.stale_vms import query_stale_vms
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster
 from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.platforms.proxmox import status
+from talos_stacks.platforms.proxmox.status import query_offline_hosts, query_stale_vms
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import StateIndex
 from talos_stacks.state.host_outage import HostOutage, mark
@@ -102,7 +101,7 @@ def test_offline_host_is_named_for_the_nodes_that_are_silent(deployed, tmp_path)
     ],
 )
 def test_host_that_could_not_be_checked_is_a_finding(deployed, monkeypatch, answer, reason):
-    monkeypatch.setattr(offline_hosts, "_TIMEOUT_SECONDS", 0)
+    monkeypatch.setattr(status, "_TIMEOUT_SECONDS", 0)
     monkeypatch.setattr(Client, "hosts", staticmethod(answer))
     findings = asyncio.run(query_offline_hosts(StateIndex(deployed.state.values()), ["small-worker"]))
     assert findings == [f"cannot check whether a Proxmox VE host is offline: {reason}"]

@@ -98,7 +98,7 @@ def test_vm_that_cannot_be_read_is_destroyed_only_on_request(commands, monkeypat
     async def fail(*_):
         raise ProxmoxError(NO_ROUTE, "a host does not answer")
 
-    monkeypatch.setattr("talos_stacks.platforms.proxmox.vm_guests.observe_vm", fail)
+    monkeypatch.setattr("talos_stacks.platforms.proxmox.guests.observe_vm", fail)
     code, message = commands("destroy", "--yes")
     assert code == 1 and "destroy --delete-unchecked-vms" in message and not commands.pulumi.called
     code, message = commands("destroy", "--yes", "--delete-unchecked-vms")

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core import tokens
-from talos_stacks.platforms.proxmox.leaving_vms import GUARD_VMS
+from talos_stacks.platforms.proxmox.guests import GUARD_VMS
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import StateIndex
 from tests.e2e.support.killing import background_up, checkpoint, kill_command_when, state_file, up_log

@@ -19,8 +19,8 @@ from talos_stacks.engine import invocation
 from talos_stacks.engine.destroy import plain
 from talos_stacks.engine.plugin.plugin import Plugin
 from talos_stacks.engine.plugin.server import Servicer
-from talos_stacks.engine.ports.gateway import PortForwardError
 from talos_stacks.engine.ports.port_keeper import PortKeeper
+from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.program_topology import TOPOLOGY
 from talos_stacks.state.report import ProgramReport

@@ -14,6 +14,7 @@ from talos_stacks.cli.commands.import_ import tofu
 from talos_stacks.cli.commands.new.questions import _BY_PLATFORM
 from talos_stacks.cli.deployed.plugins import PACKAGES
 from talos_stacks.core import tokens
+from talos_stacks.engine.provider_credentials import platform_access
 from talos_stacks.simulator.image_factory import images
 from talos_stacks.simulator.machine import hardware
 from talos_stacks.state import StateResource
@@ -61,7 +62,7 @@ def every_platform(kind):
         "talos_stacks/topology/exports.py": all(hasattr(topology, model) for model in models),
         "talos_stacks/topology/inputs.py (make schema)": all(hasattr(inputs, f"{model}Args") for model in models),
         "_BY_PLATFORM in talos_stacks/cli/commands/new/questions.py": kind.kind in _BY_PLATFORM,
-        "PLATFORMS in talos_stacks/cli/commands/cost/platforms, or WITHOUT_PRICES in this test": (
+        "PLATFORMS in talos_stacks/cli/commands/cost.py, or WITHOUT_PRICES in this test": (
             kind.kind in {*cost.PLATFORMS, *WITHOUT_PRICES}
         ),
         "PLATFORMS in talos_stacks/simulator/image_factory/images.py": kind.settings.image_platform in images.PLATFORMS,
@@ -83,12 +84,11 @@ def platforms_with_provider(kind):
     return {
         # Without it, a node gets no network settings.
         "default_interface in its settings": kind.settings.default_interface,
-        f"check in talos_stacks/cli/commands/doctor/platforms/{name}.py": member(
-            f"talos_stacks.cli.commands.doctor.platforms.{name}", "check"
+        f"check in talos_stacks/platforms/{name}/doctor.py": member(f"talos_stacks.platforms.{name}.doctor", "check"),
+        f"delete_orphan in talos_stacks/platforms/{name}/orphans.py": member(
+            f"talos_stacks.platforms.{name}.orphans", "delete_orphan"
         ),
-        f"delete_orphan in talos_stacks/engine/recovery/{name}_orphans.py": member(
-            f"talos_stacks.engine.recovery.{name}_orphans", "delete_orphan"
-        ),
+        "_PROBES in talos_stacks/engine/provider_credentials/platform_access.py": package in platform_access._PROBES,
         "_PLATFORMS in the import command's tofu.py": any(
             module.__name__.endswith(f".{name}") for module in tofu._PLATFORMS
         ),

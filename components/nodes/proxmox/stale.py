@@ -18,7 +18,7 @@ import pulumi
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
 from talos_stacks.platforms.proxmox.checks import removal_command
-from talos_stacks.platforms.proxmox.vm_identity import Guest, VmIdentity
+from talos_stacks.platforms.proxmox.guests import Guest, VmIdentity
 
 from .observations import POLL_INTERVAL
 

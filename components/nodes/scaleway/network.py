@@ -8,7 +8,7 @@ import pulumi
 from pulumiverse_scaleway import ipam
 from pulumiverse_scaleway import network as vpc
 
-from talos_stacks.lifecycle.foundation_guard.check import tags_for_stack
+from talos_stacks.platforms.scaleway.network_users import tags_for_stack
 from talos_stacks.topology import Topology
 
 from ...outputs.unknown import hide_substitutes

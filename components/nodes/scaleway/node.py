@@ -8,7 +8,7 @@ from pulumiverse_scaleway import block, instance
 
 from talos_stacks.core import tokens
 from talos_stacks.findings import Path
-from talos_stacks.lifecycle.foundation_guard.check import CLUSTER_TAG, tags_for_stack
+from talos_stacks.platforms.scaleway.network_users import CLUSTER_TAG, tags_for_stack
 from talos_stacks.state.inputs import DISK_REVISION, disk_revision
 from talos_stacks.topology.platforms.scaleway.settings import BlockVolume, volume_entries
 

@@ -13,8 +13,8 @@ from talos_stacks.clients.scaleway import Client
 from talos_stacks.clients.scaleway.gateway import Gateway
 from talos_stacks.clients.scaleway.instances import ScalewayInstance, list_servers
 from talos_stacks.findings import Finding, Severity
-from talos_stacks.lifecycle.foundation_guard.check import CLUSTER_TAG, stack_from_tags
 from talos_stacks.platforms.scaleway.checks import check_type, read_offers
+from talos_stacks.platforms.scaleway.network_users import CLUSTER_TAG, stack_from_tags
 from talos_stacks.topology import ScalewayNode, Topology
 from talos_stacks.topology.platforms.scaleway.settings import volume_entries
 

@@ -32,7 +32,7 @@ def power_cycle_environment(stack: StackFile, names: Sequence[str]) -> dict[str,
     if not names:
         return {}
     from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
-    from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
+    from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE
     from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
     known = [

@@ -19,7 +19,7 @@ def require_unused_foundation(stack: str, resources: StateIndex) -> None:
     guard = resources.only(tokens.GUARD)
     if guard is None:
         return
-    from talos_stacks.lifecycle.foundation_guard.check import require_unused_network  # slow to import
+    from talos_stacks.platforms.scaleway.network_users import require_unused_network  # slow to import
 
     keys = reveal(resources.provider_inputs(guard))
     leaving = stack if resources.only(tokens.CLUSTER) else ""

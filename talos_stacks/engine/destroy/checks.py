@@ -20,7 +20,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.direct_route import PortState, describe_missing_route, probe_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.platforms.proxmox.vm_guests import FoundGuest, find_guests, proxmox_vms
+from talos_stacks.platforms.proxmox.guests import FoundGuest, find_guests, proxmox_vms
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState

@@ -20,12 +20,12 @@ from talos_stacks.engine.destroy.snapshot import DestroySnapshot
 from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.invocation import is_enabled, is_partial_update
 from talos_stacks.engine.ports import port_forwards
-from talos_stacks.engine.ports.gateway import PortForwardError
 from talos_stacks.engine.ports.port_keeper import PortKeeper
 from talos_stacks.engine.stack import PulumiError, PulumiStack, parse_json
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
+from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state import StateIndex
 from talos_stacks.state.host_outage import marked_vms
 from talos_stacks.state.own_program import cluster_urns

@@ -131,7 +131,7 @@ class Plugin(Provider):
 
     async def invoke(self, request: InvokeRequest) -> InvokeResponse:
         """Remember the VMs that this update will delete, to check each after its node's removal."""
-        from talos_stacks.platforms.proxmox.leaving_vms import GUARD_VMS, LeavingVms  # slow to import
+        from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms  # slow to import
 
         if request.tok != GUARD_VMS:
             raise OperationError(f"the talos-lifecycle provider has no function {request.tok}")

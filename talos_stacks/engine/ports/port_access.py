@@ -12,7 +12,6 @@ from talos_stacks.core.internal_variables import MANAGED_PORT_FORWARDS, OPEN_POR
 from talos_stacks.engine.invocation import Invocation
 from talos_stacks.engine.launcher import Launch, Runner
 from talos_stacks.engine.lock_holders import ForeignLockError
-from talos_stacks.engine.ports.gateway import PortForwardError
 from talos_stacks.engine.ports.port_forwards import (
     PortForwards,
     Purpose,
@@ -22,8 +21,9 @@ from talos_stacks.engine.ports.port_forwards import (
     print_notice,
 )
 from talos_stacks.engine.ports.port_keeper import PortKeeper, PortRequest
-from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.recovery.pending_operations import OrphanError
 from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.stackfile import StackFileError

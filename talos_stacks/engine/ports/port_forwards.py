@@ -21,12 +21,12 @@ from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import write_message
 from talos_stacks.core.ports import TALOS_API_PORT, PortForward
 from talos_stacks.engine.ports import port_leases
-from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, as_forwards, configured_addresses
-from talos_stacks.engine.ports.openstack_gateway import OpenStackGateway
 from talos_stacks.engine.ports.port_leases import Lease, LeaseKind, Leases, find_leases
-from talos_stacks.engine.ports.scaleway_gateway import ScalewayGateway
 from talos_stacks.engine.stack import PulumiError, PulumiStack, project_folder
 from talos_stacks.platforms.clients import UntrustedError
+from talos_stacks.platforms.gateway import Gateway, PortForwardError, as_forwards, configured_addresses
+from talos_stacks.platforms.openstack.gateway import OpenStackGateway
+from talos_stacks.platforms.scaleway.gateway import ScalewayGateway
 from talos_stacks.platforms.trust import with_deployed_api
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex

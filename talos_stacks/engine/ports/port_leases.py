@@ -19,7 +19,7 @@ from typing import Self
 
 from talos_stacks.core.polling import poll
 from talos_stacks.core.ports import PortForward
-from talos_stacks.engine.ports.gateway import Gateway
+from talos_stacks.platforms.gateway import Gateway
 
 POLL_SECONDS = 3.0
 """How often a holder restores a missing lease or port."""

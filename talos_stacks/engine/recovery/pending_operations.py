@@ -8,8 +8,7 @@ from typing import Any
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
-from talos_stacks.engine.recovery.orphans import OrphanError, decrypted_config
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiError, PulumiStack, parse_json
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex, StateResource
 
@@ -35,6 +34,20 @@ _REPEATABLE = {
 
 Secrets, schematics and machine configs come out the same, a bootstrap is checked for first, and a kubeconfig is only
 read. The lifecycle resources resume from what they observe, and an image file is reused or overwritten."""
+
+
+class OrphanError(PulumiError):
+    """Something that an interrupted update has created may still exist, because it could not be deleted."""
+
+
+def _decrypted_config(stack: PulumiStack) -> dict[str, Any]:
+    """Return the stack's config. Raises OrphanError, because one that cannot be read may still have the credential."""
+    if config := stack.config("--show-secrets"):
+        return config
+    result = stack.run("config", "--json", "--show-secrets")
+    if result.returncode:
+        raise OrphanError(f"it may exist, and the credential for its deletion cannot be read: {result.stderr.strip()}")
+    return parse_json(result.stdout)
 
 
 def can_leave_orphan(operation: dict[str, Any]) -> bool:
@@ -118,7 +131,7 @@ def clean_up_operation(
 def _handle_orphan(stack: PulumiStack, resource: StateResource, state: StateIndex | None) -> str:
     from talos_stacks.topology.platforms import PLATFORMS  # slow to import, like the modules that delete orphans
 
-    config = cache(partial(decrypted_config, stack))
+    config = cache(partial(_decrypted_config, stack))
 
     def read_config(key: str) -> Any:
         item = config().get(f"{PROJECT}:{key}", {})

@@ -15,9 +15,13 @@ from talos_stacks.engine.lock_holders import (
     require_dead_holders,
 )
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.recovery.pending_operations import (
+    OrphanError,
+    clean_up,
+    has_orphans,
+    require_access_to_orphans,
+)
 from talos_stacks.engine.recovery.pending_operations import can_leave_orphan as can_leave_orphan  # a released name
-from talos_stacks.engine.recovery.pending_operations import clean_up, has_orphans, require_access_to_orphans
 from talos_stacks.engine.recovery.pending_operations import clean_up_operation as clean_up_operation
 from talos_stacks.engine.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.engine.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error

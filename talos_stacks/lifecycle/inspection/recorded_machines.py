@@ -17,7 +17,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.system import read_identity
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.servers.spec import identifiers
+from talos_stacks.platforms.bare_metal.servers import identifiers
 from talos_stacks.project.inventory import Record, file_name, read_records
 from talos_stacks.topology import Topology
 

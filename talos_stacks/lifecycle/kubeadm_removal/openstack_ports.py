@@ -9,8 +9,8 @@ from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.marker import PoolMember
-from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Pending, ServerPorts
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.platforms.openstack.kubeadm_servers import Pending, ServerPorts
 
 T = TypeVar("T")
 

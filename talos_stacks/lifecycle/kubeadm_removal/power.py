@@ -7,9 +7,9 @@ from talos_stacks.core import progress
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.kubeadm_removal.openstack_server import OpenStackServer, UnknownServerError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.platforms.openstack.kubeadm_servers import OpenStackServer, UnknownServerError
 
 _PORTS = {2379: "etcd", KUBERNETES_API_PORT: "the API server", 10250: "the kubelet"}
 _CONNECT_TIMEOUT = 2.0  # seconds

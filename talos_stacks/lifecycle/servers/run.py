@@ -2,57 +2,38 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
-from collections.abc import Awaitable
-from collections.abc import Callable
-from collections.abc import Collection
-from collections.abc import Iterable
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
 from typing import TypeVar
-from talos_stacks.clients.image_factory import FactoryError
-from talos_stacks.clients.image_factory import ImageFactory
-from talos_stacks.clients.redfish import LoginError
-from talos_stacks.clients.redfish import RedfishError
-from talos_stacks.clients.redfish import RedfishSystem
-from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos import TalosError
-from talos_stacks.clients.talos.errors import WrongMachineError
-from talos_stacks.clients.talos.errors import ignore_lost_connection
+
+from talos_stacks.clients.image_factory import FactoryError, ImageFactory
+from talos_stacks.clients.redfish import LoginError, RedfishError, RedfishSystem
+from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
+from talos_stacks.clients.talos.errors import WrongMachineError, ignore_lost_connection
 from talos_stacks.clients.talos.hardware import read_system_disk
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.machine_identity import MachineIdentity
-from talos_stacks.core.machine_identity import Roster
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.polling import assume
-from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.health.polling import poll_until
-from talos_stacks.lifecycle.health.polling import retry_unknown
-from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.core.machine_identity import MachineIdentity, Roster
+from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.inspection.disk_identity import DiskIdentity
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.servers.spec import GUIDE
-from talos_stacks.lifecycle.servers.spec import Answer
-from talos_stacks.lifecycle.servers.spec import BootIso
-from talos_stacks.lifecycle.servers.spec import BootStep
-from talos_stacks.lifecycle.servers.spec import SilentServer
-from talos_stacks.lifecycle.servers.spec import identifiers
-from talos_stacks.lifecycle.servers.spec import is_power_cycle_confirmed
-from talos_stacks.lifecycle.servers.spec import next_step
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.platforms.bare_metal.bmc import connect, identity_mismatch, in_thread
+from talos_stacks.platforms.bare_metal.servers import (
+    GUIDE,
+    Answer,
+    BootIso,
+    BootStep,
+    SilentServer,
+    is_power_cycle_confirmed,
+    next_step,
+)
+from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
-from talos_stacks.platforms.bare_metal.bmc import connect
-from talos_stacks.platforms.bare_metal.bmc import identity_mismatch
-from talos_stacks.platforms.bare_metal.bmc import in_thread
 
 T = TypeVar("T")
 _IS_CONFIGURED = (

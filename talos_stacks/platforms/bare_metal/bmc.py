@@ -11,10 +11,9 @@ from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.system import read_identity
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import Finding, Location, Severity
-from talos_stacks.lifecycle.servers.spec import BootIso
-from talos_stacks.lifecycle.servers.steps import identifiers, is_reachable
+from talos_stacks.platforms.bare_metal.servers import BootIso, identifiers, is_reachable
 from talos_stacks.topology import Bmc, Node, Topology
-from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -4,10 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from talos_stacks.findings import join_names
-from talos_stacks.platforms.clients import (
-    deployed_openstack_login,
-    platform_client,
-)
+from talos_stacks.platforms.clients import deployed_openstack_login, platform_client
 from talos_stacks.state import StateIndex, StateResource
 
 

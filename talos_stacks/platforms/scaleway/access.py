@@ -5,11 +5,9 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.scaleway import ScalewayError
-from talos_stacks.platforms.clients import (
-    ScalewayLogin,
-    platform_client,
-)
-from talos_stacks.state import StateIndex, StateResource, tokens
+from talos_stacks.core import tokens
+from talos_stacks.platforms.clients import ScalewayLogin, platform_client
+from talos_stacks.state import StateIndex, StateResource
 
 _PATHS = {
     tokens.SCALEWAY_SERVER: "/instance/v1/zones/{}/servers/{}",

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from talos_stacks.engine.passphrase import cipher_of
-from talos_stacks.lifecycle.servers.spec import GUIDE
+from talos_stacks.platforms.bare_metal.servers import GUIDE
 from talos_stacks.project import PROJECT, stack_names
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError

@@ -296,7 +296,7 @@ def test_advice_recreates_an_invalid_inventory_and_keeps_the_stack_file(run, boo
 @pytest.mark.parametrize(("target", "hints"), [(f"{NET}.5", 2), (f"{NET}.0/29", 1)])
 @pytest.mark.parametrize("system", ["Darwin", "Linux"])
 def test_no_route_on_macos_names_the_local_network_permission(run, target, hints, system, tmp_path, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.macos_hints.platform", SimpleNamespace(system=lambda: system))
+    monkeypatch.setattr("talos_stacks.core.macos_hints.platform", SimpleNamespace(system=lambda: system))
     monkeypatch.setattr("asyncio.open_connection", AsyncMock(side_effect=OSError(errno.EHOSTUNREACH, "No route")))
     write_project(tmp_path, STACK)
     code, _, err = run("discover", target)

@@ -14,7 +14,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.log import EngineLog
 from talos_stacks.engine.plugin.plugin import Plugin
 from talos_stacks.engine.plugin.resources.membership import MembershipResource
-from talos_stacks.platforms.proxmox.leaving_vms import GUARD_VMS, LeavingVms
+from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import Mocks
 from tests.components.platforms.proxmox import WORKER, cluster, deployed, stack, worker_vm

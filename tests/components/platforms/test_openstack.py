@@ -1,36 +1,33 @@
 """Changes to a deployed cluster on OpenStack, and changes that the cloud makes behind Pulumi's back."""
 
 import json
-from collections.abc import Callable
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock
+
 import httpx
 import pulumi
 import pytest
 from talos_stacks.components.nodes.openstack.gateway import gateway_outputs
 from talos_stacks.components.nodes.openstack.guest_agent import PROPERTY
-from talos_stacks.clients.openstack import CloudError
-from talos_stacks.clients.openstack import Session
-from talos_stacks.clients.openstack_forwards import FloatingIp
-from talos_stacks.clients.openstack_forwards import ForwardingRule
-from talos_stacks.clients.openstack_forwards import UnusableError
+
+from talos_stacks.clients.openstack import CloudError, Session
+from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, UnusableError
 from talos_stacks.core import tokens
+from talos_stacks.core.ports import PortForward
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
 from talos_stacks.simulator.fake_providers.openstack.network import OCTAVIA_PROVIDER
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.topology import load
-from tests.advice.reading import named_in
-from tests.advice.reading import replaced_urns
+from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.cloud_api import answer_with_nova
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
-from talos_stacks.core.ports import PortForward
 
 pytestmark = pytest.mark.slow
 

@@ -10,8 +10,8 @@ from talos_stacks.clients.scaleway import Client, ScalewayError, instances
 from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, default_routes
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.ports import PortForward
-from talos_stacks.engine.recovery.orphans import OrphanError
-from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
+from talos_stacks.engine.recovery.pending_operations import OrphanError
+from talos_stacks.platforms.scaleway.network_users import require_unused_network
 from tests.advice.reading import named_in
 from tests.contract.scaleway.recordings import (
     ADDRESSES,

@@ -15,7 +15,7 @@ from talos_stacks.engine.plugin.log import EngineLog
 from talos_stacks.engine.plugin.server import Servicer
 from talos_stacks.engine.shims import write_script
 from talos_stacks.engine.stack import run_pulumi
-from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
+from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE
 from talos_stacks.state.vm_migrations import MIGRATE
 from tests.checkout import ROOT
 

@@ -7,8 +7,8 @@ import httpx
 
 from talos_stacks.clients.openstack import Session
 from talos_stacks.core import tokens
-from talos_stacks.engine.ports.gateway import Gateway
 from talos_stacks.engine.ports.port_forwards import PortForwards, Purpose
+from talos_stacks.platforms.gateway import Gateway
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster

@@ -4,15 +4,15 @@ import contextlib
 import json
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
+
 import httpx
-from talos_stacks.simulator.cloud.openstack.networking import FloatingIps
-from talos_stacks.simulator.cloud.openstack.networking import handle_network
+
+from talos_stacks.core.ports import PortForward
+from talos_stacks.simulator.cloud.openstack.networking import FloatingIps, handle_network
 from talos_stacks.simulator.machine.http import Request
 from talos_stacks.simulator.stackfile import StackFile
 from tests.e2e.support.small import small_cluster
-from talos_stacks.core.ports import PortForward
 
 FIRST, SECOND = PortForward(50111, "10.30.0.111", 50000), PortForward(50121, "10.30.0.121", 50000)
 BOTH = {FIRST, SECOND}

@@ -14,9 +14,9 @@ from talos_stacks.core import tokens
 from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.ports import port_access, port_forwards
-from talos_stacks.engine.ports.openstack_gateway import OpenStackGateway
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.platforms.openstack.gateway import OpenStackGateway
 from talos_stacks.simulator.cloud.openstack.networking import is_admitted
 from talos_stacks.topology import load
 from tests.engine.ports.keeper_thread import keep_ports_in_thread

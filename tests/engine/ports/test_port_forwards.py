@@ -17,13 +17,13 @@ from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.lock_holders import LockHolder, require_dead_holders
 from talos_stacks.engine.ports import port_forwards, port_keeper, port_leases
-from talos_stacks.engine.ports.gateway import Gateway, PortForwardError
 from talos_stacks.engine.ports.port_access import open_ports, run_with_open_ports
 from talos_stacks.engine.ports.port_forwards import Purpose, open_since
 from talos_stacks.engine.ports.port_keeper import PortKeeper, PortRequest
 from talos_stacks.engine.ports.port_leases import LeaseKind
 from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.platforms.gateway import Gateway, PortForwardError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
 from talos_stacks.topology.port_forwards import node_ports
@@ -314,7 +314,7 @@ async def test_destroy_leaves_only_the_forwards_of_other_services(cloud):
 
 
 async def test_command_waits_until_the_gateway_applies_its_forwards(cloud, monkeypatch):
-    monkeypatch.setattr("talos_stacks.engine.ports.gateway._RETRY_SECONDS", 0)
+    monkeypatch.setattr("talos_stacks.platforms.gateway._RETRY_SECONDS", 0)
     monkeypatch.setattr(Gateway, "_is_in_maintenance", probe := AsyncMock(side_effect=[None, None, False, False]))
     await cloud.opened()
     assert probe.await_count == 4

@@ -13,8 +13,8 @@ KEEPER = """\
 import os, sys
 from unittest.mock import AsyncMock
 from talos_stacks.engine.ports import port_keeper
-from talos_stacks.engine.ports.gateway import PortForwardError
-from talos_stacks.engine.ports.scaleway_gateway import ScalewayGateway
+from talos_stacks.platforms.gateway import PortForwardError
+from talos_stacks.platforms.scaleway.gateway import ScalewayGateway
 
 def logging(event):
     async def call(*_):

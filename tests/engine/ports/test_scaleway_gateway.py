@@ -9,8 +9,9 @@ import pytest
 from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.core import tokens
 from talos_stacks.core.ports import PortForward
-from talos_stacks.engine.ports import gateway, port_access
-from talos_stacks.engine.ports.scaleway_gateway import ScalewayGateway
+from talos_stacks.engine.ports import port_access
+from talos_stacks.platforms import gateway
+from talos_stacks.platforms.scaleway.gateway import ScalewayGateway
 from talos_stacks.simulator.fake_providers.store import Store
 from tests.e2e.support.small import small_cluster
 from tests.engine.ports.keeper_thread import keep_ports_in_thread

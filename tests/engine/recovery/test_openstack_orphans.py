@@ -6,9 +6,9 @@ import httpx
 import pytest
 
 from talos_stacks.clients.openstack import Session
-from talos_stacks.engine.recovery import openstack_orphans
 from talos_stacks.engine.recovery.recover import clean_up_operation
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.platforms.openstack import orphans
 
 PROVIDER = {
     "urn": "urn::openstack",
@@ -58,7 +58,7 @@ class FakeApi:
 def api(monkeypatch):
     api = FakeApi()
     monkeypatch.setattr(Session, "call", api.call)
-    monkeypatch.setattr(openstack_orphans, "_POLL_INTERVAL", 0)
+    monkeypatch.setattr(orphans, "_POLL_INTERVAL", 0)
     return api
 
 

@@ -6,9 +6,9 @@ import httpx
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.recovery import proxmox_orphans
 from talos_stacks.engine.recovery.recover import clean_up_operation
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.platforms.proxmox import orphans
 from talos_stacks.state import StateIndex
 from talos_stacks.state.vm_uuids import VM_IDENTITY
 from tests.cli.doctor_platforms.support import deployed_state
@@ -98,7 +98,7 @@ def api(monkeypatch):
     api = Proxmox()
     mock_http(monkeypatch, api)
     monkeypatch.setattr("talos_stacks.clients.proxmox.provider_verification", lambda insecure: False)  # loads no CAs
-    monkeypatch.setattr(proxmox_orphans, "_POLL_INTERVAL", 0)
+    monkeypatch.setattr(orphans, "_POLL_INTERVAL", 0)
     monkeypatch.delenv("LAB_STACK", raising=False)
     return api
 
@@ -176,5 +176,5 @@ def test_task_with_warnings_counts_as_done(api, stack):
 
 def test_creation_that_never_ends_is_reported(api, stack, monkeypatch):
     api.polls_until_created = float("inf")
-    monkeypatch.setattr(proxmox_orphans, "_TIMEOUT", 0)
+    monkeypatch.setattr(orphans, "_TIMEOUT", 0)
     assert stack.outcome().endswith("could not be deleted: it is still busy after 0 s")

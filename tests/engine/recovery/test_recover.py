@@ -17,12 +17,12 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.engine import lock_holders, state_store, statefiles
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.processes import User, current_user
-from talos_stacks.engine.recovery import scaleway_orphans
-from talos_stacks.engine.recovery.orphans import OrphanError
+from talos_stacks.engine.recovery.pending_operations import OrphanError
 from talos_stacks.engine.recovery.recover import clean_up_operation, recover, run
 from talos_stacks.engine.recovery.state_backups import newest_backups
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.engine.stack_errors import explain_error
+from talos_stacks.platforms.scaleway import orphans
 from tests.docs.outputs import assert_documented
 from tests.lifecycle.snapshots.files import bucket
 from tests.serving import serve_in_thread
@@ -199,7 +199,7 @@ def test_pulumi_keeps_a_creation_pending_while_it_checks_the_lock(stack, monkeyp
     state["checkpoint"]["latest"]["pending_operations"] = [{"type": "creating", "resource": volume}]
     file.write_text(json.dumps(state))
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: os.environ["AWS_ENDPOINT_URL"])
-    monkeypatch.setattr(scaleway_orphans, "delete_orphan", Mock(side_effect=[OperationError("status 500"), "deleted"]))
+    monkeypatch.setattr(orphans, "delete_orphan", Mock(side_effect=[OperationError("status 500"), "deleted"]))
     with pytest.raises(OrphanError):
         recover(stack, force=False)
     assert "  deleted" in recover(stack, force=False) and not stack.deployment().get("pending_operations")

@@ -9,8 +9,8 @@ import pytest
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Call
 from talos_stacks.engine.plugin.resources.guard import GuardResource
-from talos_stacks.lifecycle.foundation_guard import check
-from talos_stacks.lifecycle.foundation_guard.check import tags_for_stack
+from talos_stacks.platforms.scaleway import network_users
+from talos_stacks.platforms.scaleway.network_users import tags_for_stack
 from tests.simulator.scaleway_api import answer_with
 
 NETWORK = "fr-par/6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
@@ -33,7 +33,7 @@ async def test_guard_names_stacks_with_tagged_addresses(fake_api: FakeApi) -> No
 
     fake_api(handler)
     with pytest.raises(OperationError) as caught:
-        await check.require_unused_network(NETWORK, {"secretKey": "not-to-be-shown"})
+        await network_users.require_unused_network(NETWORK, {"secretKey": "not-to-be-shown"})
     assert str(caught.value) == (
         f"private network {NETWORK} is still used by stack blog (1 address) and stack shop (2 addresses); nothing was"
         " deleted. If you no longer need that cluster and its data, run `talos-stacks destroy --stack blog` first"
@@ -45,7 +45,7 @@ async def test_guard_names_stacks_with_tagged_addresses(fake_api: FakeApi) -> No
 
 async def test_guard_allows_deleting_unused_network(fake_api: FakeApi) -> None:
     fake_api(lambda _: httpx.Response(200, json={"ips": [], "total_count": 0}))
-    await check.require_unused_network(NETWORK, {"secretKey": "k"})
+    await network_users.require_unused_network(NETWORK, {"secretKey": "k"})
 
 
 async def test_guard_records_a_recreated_gateway_but_cannot_be_deleted_while_in_use(fake_api: FakeApi) -> None:
@@ -69,10 +69,10 @@ async def test_guard_blocks_deletion_if_the_key_lacks_ipam_rights(fake_api: Fake
 
     fake_api(handler)
     with pytest.raises(OperationError, match=r"^cannot check whether a cluster uses the foundation: Scaleway: insuff"):
-        await check.require_unused_network(NETWORK, {"accessKey": "key@project", "secretKey": "k"})
+        await network_users.require_unused_network(NETWORK, {"accessKey": "key@project", "secretKey": "k"})
 
 
 async def test_guard_blocks_deletion_if_the_lookup_fails(fake_api: FakeApi) -> None:
     fake_api(lambda _: httpx.Response(403, json={"message": "insufficient permissions"}))
     with pytest.raises(OperationError, match=r"^cannot check whether a cluster uses the foundation: Scaleway: insuff"):
-        await check.require_unused_network(NETWORK, {"secretKey": "k"})
+        await network_users.require_unused_network(NETWORK, {"secretKey": "k"})

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.commands.doctor.deployed_nodes import _check_open_records
+from talos_stacks.cli.commands.doctor.cluster import _check_open_records
 from talos_stacks.cli.commands.preview import all_stacks, json_format, markdown, text
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.status.collect import ClusterObservation
@@ -197,7 +197,7 @@ def test_status_counts_the_etcd_members_that_are_not_up(memory, up, summary, mon
     ("answer", "message"), [([RECORD], "w1: the shop is missing"), (Unknown("", ""), "not checked")]
 )
 def test_doctor_names_the_record_and_blocks_no_repair(answer, message, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.commands.doctor.deployed_nodes.find_open_records", lambda *_: answer)
+    monkeypatch.setattr("talos_stacks.cli.commands.doctor.cluster.find_open_records", lambda *_: answer)
     (diagnosis,) = _check_open_records(None, None)
     assert diagnosis.severity == Severity.WARNING and diagnosis.message.startswith(message)
 

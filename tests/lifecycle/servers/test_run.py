@@ -4,42 +4,36 @@ import hashlib
 import ssl
 from contextlib import nullcontext
 from dataclasses import replace
-from http.server import BaseHTTPRequestHandler
-from http.server import HTTPServer
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
+
 import bcrypt
 import pytest
 from sushy_tools.emulator.main import app
 from werkzeug.serving import make_server
+
 from talos_stacks.clients.image_factory import ImageFactory
-from talos_stacks.clients.redfish import Redfish
-from talos_stacks.clients.redfish import RedfishError
-from talos_stacks.clients.talos import Code
-from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.redfish import Redfish, RedfishError
+from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.servers.run import ServerControl
-from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
-from talos_stacks.lifecycle.servers.spec import Answer
-from talos_stacks.lifecycle.servers.spec import BootStep
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
+from talos_stacks.platforms.bare_metal.bmc import connect, diagnose_bmcs
+from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE, Answer, BootStep
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.hardware import Disk
-from talos_stacks.simulator.machine.pki import new_ca
-from talos_stacks.simulator.machine.pki import server_context
+from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.topology import load
 from tests.advice.following import own_command
 from tests.advice.reading import named_in
 from tests.cli.machines import add_data_disk
-from tests.lifecycle.servers.support import SECRETS
-from tests.lifecycle.servers.support import cluster_with
+from tests.lifecycle.servers.support import SECRETS, cluster_with
 from tests.serving import serve_in_thread
 from tests.simulator.machine.lab import until
-from talos_stacks.platforms.bare_metal.bmc import connect
-from talos_stacks.platforms.bare_metal.bmc import diagnose_bmcs
 
 pytestmark = pytest.mark.slow
 

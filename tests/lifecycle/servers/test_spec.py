@@ -2,8 +2,9 @@
 
 import pytest
 
-from talos_stacks.lifecycle.servers import spec
-from talos_stacks.lifecycle.servers.spec import (
+from talos_stacks.machineconfig.schematic import Schematic
+from talos_stacks.platforms.bare_metal import servers
+from talos_stacks.platforms.bare_metal.servers import (
     POWER_CYCLE,
     BootIso,
     BootStep,
@@ -13,7 +14,6 @@ from talos_stacks.lifecycle.servers.spec import (
     identifiers,
     next_step,
 )
-from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.loader import load_for_boot
 from tests.lifecycle.servers.support import cluster_with
@@ -78,7 +78,7 @@ def test_values_that_many_machines_share_identify_none(uuid, serial):
 
 
 def test_missing_extra_is_an_error_only_with_a_bmc(monkeypatch):
-    monkeypatch.setattr(spec, "find_spec", lambda _: None)
+    monkeypatch.setattr(servers, "find_spec", lambda _: None)
     cluster = cluster_with({})
     assert "docs/how-to/redfish.md#requirements" in next(check_redfish_extra(load(cluster)))
     del cluster["nodes"][1]["bmc"]

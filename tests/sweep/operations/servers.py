@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.gen.resources_pb2 import SystemInformationSpec
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.servers import run
-from talos_stacks.lifecycle.servers.spec import POWER_CYCLE, BootIso
+from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE, BootIso
 from talos_stacks.topology import load
 from tests.cli.etcd_restore.project import node_entry
 from tests.e2e.support.small import small_cluster

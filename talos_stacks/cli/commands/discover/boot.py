@@ -9,7 +9,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.servers.spec import GUIDE, check_redfish_extra
+from talos_stacks.platforms.bare_metal.servers import GUIDE, check_redfish_extra
 from talos_stacks.topology import Topology, TopologyError
 from talos_stacks.topology.loader import load_for_boot
 from talos_stacks.topology.node_ranges import expand_nodes, mapping

@@ -8,9 +8,8 @@ from dataclasses import asdict
 from itertools import chain
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
-from talos_stacks.cli.commands.doctor.bmcs import check_bmcs
-from talos_stacks.cli.commands.doctor.deployed_nodes import check_deployed_cluster
-from talos_stacks.cli.commands.doctor.hardware import check_hardware
+from talos_stacks.cli.commands.doctor.bare_metal import check_bmcs, check_hardware
+from talos_stacks.cli.commands.doctor.cluster import check_deployed_cluster
 from talos_stacks.cli.commands.doctor.machine import (
     check_language_host,
     check_namespaces,
@@ -19,9 +18,8 @@ from talos_stacks.cli.commands.doctor.machine import (
     check_tools,
     check_virtualenv,
 )
-from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes
-from talos_stacks.cli.commands.doctor.platforms import check_platform
-from talos_stacks.cli.commands.doctor.proxy import check_proxy
+from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes, check_proxy
+from talos_stacks.cli.commands.doctor.platform import check_platform
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology

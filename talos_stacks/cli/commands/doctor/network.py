@@ -1,27 +1,49 @@
-"""Check connectivity to the Image Factory and to bare-metal nodes, and the local clock."""
+"""Check the proxy variables, the local clock, and connectivity to the Image Factory and to bare-metal nodes."""
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from email.utils import parsedate_to_datetime
+from ipaddress import IPv4Address, ip_network
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.macos_hints import GUIDE, is_macos, with_local_network_hint
 from talos_stacks.clients.image_factory import FactoryError, read_date
+from talos_stacks.core.macos_hints import GUIDE, is_macos, with_local_network_hint
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.lifecycle.servers.steps import is_reachable
+from talos_stacks.platforms.bare_metal.servers import is_reachable
 from talos_stacks.topology import IMAGE_FACTORY, Node
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
+_PULUMI_ADDRESS = IPv4Address("127.0.0.1")
 _TIMEOUT_SECONDS = 5.0
 _MAX_SKEW_SECONDS = 60.0
 """With a clock that is minutes off, object stores reject requests and new certificates may not be valid yet."""
+
+
+def check_proxy(subject: CheckTarget) -> Iterator[Finding]:
+    """Report variables that divert the connection from the program to Pulumi."""
+    if variable := _pulumi_proxy(os.environ):
+        problem = (
+            f"{variable} sends the program to Pulumi through a proxy: `talos-stacks up` works, plain `pulumi` does not"
+        )
+        exceptions = "no_grpc_proxy" if "no_grpc_proxy" in os.environ else "no_proxy"
+        yield notice("proxy", problem, f"add {_PULUMI_ADDRESS} to {exceptions}, in lowercase")
+
+
+def _pulumi_proxy(environment: Mapping[str, str]) -> str | None:
+    """Return the variable that gRPC applies to Pulumi's address. It reads lowercase names, and proxies loopback."""
+    for entry in environment.get("no_grpc_proxy", environment.get("no_proxy", "")).split(","):
+        with suppress(ValueError):
+            if _PULUMI_ADDRESS in ip_network(entry.strip(), strict=False):
+                return None
+    return next((name for name in ("grpc_proxy", "https_proxy", "http_proxy") if environment.get(name)), None)
 
 
 def check_factory_and_clock(subject: CheckTarget) -> Iterator[Finding]:

@@ -10,8 +10,7 @@ from talos_stacks.engine.provider_credentials.credentials import store_credentia
 from talos_stacks.engine.recovery.pending_operations import has_orphans
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import did_you_mean
-from talos_stacks.platforms.proxmox.vm_guests import find_guests, proxmox_vms
-from talos_stacks.platforms.proxmox.vm_identity import MANUAL, VmIdentity, forget_command
+from talos_stacks.platforms.proxmox.guests import MANUAL, VmIdentity, find_guests, forget_command, proxmox_vms
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.vm_uuids import with_accepted_uuid
 

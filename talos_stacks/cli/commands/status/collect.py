@@ -7,8 +7,6 @@ from dataclasses import dataclass, field, replace
 
 from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.gateway import OpenPorts
-from talos_stacks.cli.commands.status.offline_hosts import query_offline_hosts
-from talos_stacks.cli.commands.status.stale_vms import StaleVmReport, query_stale_vms
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
@@ -27,6 +25,7 @@ from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.platforms.proxmox.status import StaleVmReport, query_offline_hosts, query_stale_vms
 from talos_stacks.state import StateIndex
 from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
 from talos_stacks.state.report.model import OpenRecord

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from talos_stacks.engine.ports import port_forwards
-from talos_stacks.engine.ports.gateway import PortForwardError
 from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import check_forwards_open_to_all

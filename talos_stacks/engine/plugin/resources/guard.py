@@ -17,6 +17,6 @@ class GuardResource(Resource):
 
     async def delete(self, state: Values, call: Call) -> None:
         """Fail if a cluster has addresses in the network."""
-        from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
+        from talos_stacks.platforms.scaleway.network_users import require_unused_network
 
         await require_unused_network(state["network"], call.keys)

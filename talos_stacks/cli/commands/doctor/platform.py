@@ -7,14 +7,14 @@ from dataclasses import replace
 from functools import partial
 from importlib import import_module
 
-from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
+from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.labs import is_inside_lab
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.engine.tools import PULUMI, find_tool
-from talos_stacks.findings import Finding, Severity, join_names
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.platforms.checks import Access
 from talos_stacks.platforms.trust import check_platform_trust
 from talos_stacks.topology import Topology
@@ -49,7 +49,7 @@ def check_platform(subject: CheckTarget) -> Iterator[Finding]:
 def _platform_check(stack: StackFile, topology: Topology | None) -> _Check:
     """Import the ``check`` of the platform's module on demand, because httpx is slow to import."""
     if topology is None:
-        from talos_stacks.cli.commands.doctor.platforms.scaleway import check_foundation
+        from talos_stacks.platforms.scaleway.doctor import check_foundation
 
         foundation = read_foundation(stack)
         assert foundation is not None  # noqa: S101 - a stack file has a cluster or a foundation

@@ -1,34 +1,34 @@
-"""What an update needs to know about a server with a BMC, and what to do with it next. Makes no calls."""
+"""What an update knows about a server without calling its BMC: its ISO, its identity and the next step."""
 
 import contextlib
 import os
 import re
-from collections.abc import Iterable
-from collections.abc import Iterator
-from dataclasses import dataclass
-from dataclasses import replace
-from enum import Enum
-from enum import auto
+import socket
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from enum import Enum, auto
 from importlib.util import find_spec
-from ipaddress import IPv4Address
-from ipaddress import IPv6Address
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Self
 from uuid import UUID
-from talos_stacks.machineconfig.schematic import Schematic
-from talos_stacks.machineconfig.schematic import disk_image
-from talos_stacks.machineconfig.schematic import installed_release
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+
+from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.machineconfig.schematic import Schematic, disk_image, installed_release
+from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.links import vlan_name
 from talos_stacks.topology.platforms.bare_metal.rules import boot_port
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
-import socket
-from talos_stacks.core.ports import TALOS_API_PORT
 
 POWER_CYCLE = "TALOS_STACKS_POWER_CYCLE"
 """The environment variable that names, separated by commas, the new nodes whose running servers may be powered off."""
 GUIDE = "docs/how-to/redfish.md"
+_PLACEHOLDER_SERIAL = re.compile(
+    r"(.)\1*|0?123456789\d*|n/?a|none|unknown|empty|default string|to be filled.*|not (specified|available|applicable)"
+    r"|(system|chassis) serial number|sku",
+    re.IGNORECASE,
+)
+_PLACEHOLDER_UUID = re.compile(r"(.)\1*|03000200040005000006000700080009|00020003000400050006000700080009")
+_CONNECT_SECONDS = 5.0
 
 
 def is_power_cycle_confirmed(name: str) -> bool:
@@ -114,15 +114,6 @@ def _addresses_among(hosts: Iterable[str]) -> Iterator[str]:
 
 def _field(address: IPv4Address | IPv6Address) -> str:
     return f"[{address}]" if isinstance(address, IPv6Address) else str(address)
-
-
-_PLACEHOLDER_SERIAL = re.compile(
-    r"(.)\1*|0?123456789\d*|n/?a|none|unknown|empty|default string|to be filled.*|not (specified|available|applicable)"
-    r"|(system|chassis) serial number|sku",
-    re.IGNORECASE,
-)
-_PLACEHOLDER_UUID = re.compile(r"(.)\1*|03000200040005000006000700080009|00020003000400050006000700080009")
-_CONNECT_SECONDS = 5.0
 
 
 class Answer(Enum):

@@ -1,4 +1,4 @@
-"""Check the disks and links of the bare-metal machines that wait in maintenance mode."""
+"""Check the disks and links of the machines in maintenance mode, and each node's BMC. Nothing is changed."""
 
 import asyncio
 from collections.abc import Iterator
@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.bmcs import read_secrets, stack_with_bmcs
+from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.core import tokens
@@ -14,9 +16,11 @@ from talos_stacks.findings import Finding, plural
 from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_markers
+from talos_stacks.platforms.bare_metal.servers import check_redfish_extra
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node
+from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 _CONCURRENCY = 64
@@ -29,7 +33,7 @@ def check_hardware(subject: CheckTarget) -> Iterator[Finding]:
     if prepared is None or prepared.plan.topology.platform.kind != "bare-metal":
         return
     try:
-        results = asyncio.run(_check_all(prepared, new_nodes(prepared)))
+        results = asyncio.run(_check_all(prepared, _new_nodes(prepared)))
     except InventoryError as error:
         results = [[failure("hardware", str(error))]]
     yield from (finding for result in results for finding in result)
@@ -67,7 +71,7 @@ async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Findin
     return [result for result in results if result is not None]
 
 
-def new_nodes(prepared: PreparedStack) -> set[str]:
+def _new_nodes(prepared: PreparedStack) -> set[str]:
     """Return the nodes that are known never to have been configured. At any other address, an impostor may answer."""
     topology = prepared.plan.topology
     if topology.secrets.import_from or find_tool(PULUMI) is None:
@@ -88,3 +92,23 @@ def _diagnose(node: Node, fit: Fit, config: str) -> Iterator[Finding]:
         hint = "\n".join([fault.hint, *(fit.describe_hardware() if fault is fit.faults[-1] else ())])
         report = failure if is_certain else notice
         yield report("hardware", with_all_markers(message), hint)
+
+
+def check_bmcs(subject: CheckTarget) -> Iterator[Finding]:
+    """Yield one result for each BMC. They are contacted only if the stack has their credentials."""
+    if subject.prepared is None or not any(map(bmc_of, subject.prepared.plan.topology.nodes)):
+        return
+    if problem := next(check_redfish_extra(subject.prepared.plan.topology), None):
+        yield failure("bmc", problem.removeprefix("bmc: "))
+        return
+    try:
+        if find_tool(PULUMI) is None:
+            raise CliError("pulumi is not installed yet, so the secrets cannot be decrypted")
+        topology = load_topology(stack_with_bmcs(subject.prepared.file))
+        secrets = read_secrets(subject.prepared.file, platform_secrets(topology))
+    except CliError as error:
+        yield notice("bmc", f"not checked: {str(error).splitlines()[0]}")
+        return
+    from talos_stacks.platforms.bare_metal.bmc import diagnose_bmcs  # needs sushy
+
+    yield from asyncio.run(diagnose_bmcs(topology, secrets, _new_nodes(subject.prepared)))

@@ -7,9 +7,8 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
-from talos_stacks.cli.macos_hints import with_ca_hint, with_local_network_hint
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.core.macos_hints import with_ca_hint, with_local_network_hint
 from talos_stacks.findings import Finding, Path, join_names
 from talos_stacks.platforms.checks import (
     Access,
@@ -23,6 +22,7 @@ from talos_stacks.platforms.checks import (
 )
 from talos_stacks.platforms.clients import platform_client, proxmox_login
 from talos_stacks.platforms.proxmox import checks
+from talos_stacks.platforms.proxmox.access import check_bridge_privilege, check_privileges
 from talos_stacks.state import StateIndex
 from talos_stacks.state.inputs import DISK_TAG
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology

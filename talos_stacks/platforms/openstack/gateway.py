@@ -7,9 +7,9 @@ from typing import Self, cast
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.openstack_forwards import FloatingIp
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT, PortForward
-from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, StateSource, as_forwards
 from talos_stacks.machineconfig.ingress import security_group_rules
 from talos_stacks.platforms.clients import openstack_login, platform_client
+from talos_stacks.platforms.gateway import Gateway, PortForwardError, StateSource, as_forwards
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import OpenStackSettings, Topology
 from talos_stacks.topology.node import PortForwardMode

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.cli.commands.cost.bill import Part
 from talos_stacks.machineconfig import Schematic
+from talos_stacks.platforms.bill import Part
 from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.platforms.scaleway.settings import BlockVolume

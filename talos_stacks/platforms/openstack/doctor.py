@@ -5,11 +5,9 @@ from http import HTTPStatus
 from ipaddress import ip_network
 from typing import Any
 
-from talos_stacks.cli.commands.doctor.platforms.openstack_project import Project
-from talos_stacks.cli.commands.doctor.platforms.openstack_quota import quota_checks
-from talos_stacks.cli.macos_hints import with_ca_hint
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp
+from talos_stacks.core.macos_hints import with_ca_hint
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.platforms.checks import (
     Access,
@@ -23,6 +21,7 @@ from talos_stacks.platforms.checks import (
 )
 from talos_stacks.platforms.clients import openstack_login, platform_client
 from talos_stacks.platforms.openstack.checks import check_flavor, check_port, check_zone
+from talos_stacks.platforms.openstack.project import Project, quota_checks
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import OpenStackSettings, Topology
 

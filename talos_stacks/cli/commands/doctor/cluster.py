@@ -1,25 +1,25 @@
-"""Check a deployed cluster's nodes, unfinished work and Cilium, over the route that other commands take."""
+"""Check a deployed cluster's nodes, unfinished work, Longhorn and Cilium, over the route of other commands."""
 
 import asyncio
 from collections.abc import Iterator
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
-from talos_stacks.cli.commands.doctor.workload import check_workload
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.macos_hints import with_local_network_hint
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import find_in_any_namespace
 from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.lifecycle.health.polling import ONE_TRY
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
+from talos_stacks.lifecycle.node.losses import describe_erased_disks
 from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -51,7 +51,7 @@ def check_deployed_cluster(subject: CheckTarget) -> Iterator[Finding]:
         with reaching_nodes(subject.stack, subject.topology):
             yield from _probe_nodes(subject.topology, deployed)
             yield from _check_open_records(subject.topology, deployed)
-            yield from check_workload(subject.topology, deployed)
+            yield from _check_longhorn(subject.topology, deployed)
             yield from _check_cilium(subject.prepared, deployed)
     except CliError as error:
         message, _, hint = str(error).partition("\n")
@@ -66,6 +66,15 @@ def _check_open_records(topology: Topology, deployed: DeployedState) -> Iterator
         return
     for record in combine_per_node(records):
         yield notice(_UNFINISHED, f"{record.node}: {record.cause}", record.way_out)
+
+
+def _check_longhorn(topology: Topology, deployed: DeployedState) -> Iterator[Finding]:
+    """Report the erased disks that Longhorn no longer uses."""
+    if not deployed.admin_kubeconfig:
+        return
+    control_planes = [NodeRef.of(node) for node in topology.controlplanes]
+    for message, hint in asyncio.run(describe_erased_disks(control_planes, deployed.credentials)):
+        yield notice("Longhorn", message, hint)
 
 
 def _probe_nodes(topology: Topology, deployed: DeployedState) -> Iterator[Finding]:

@@ -1,19 +1,35 @@
 """`talos-stacks cost`: estimate a stack's monthly cost from its platform's list prices."""
 
 import argparse
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
 from decimal import Decimal
-from typing import Any
+from typing import Any, Protocol
 
-from talos_stacks.cli.commands.cost.bill import Bill, Part, PriceList
-from talos_stacks.cli.commands.cost.platforms import PLATFORMS, scaleway
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
 from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.platforms.bill import Bill, Part, PriceList
+from talos_stacks.platforms.scaleway import cost as scaleway_cost
+from talos_stacks.topology import Topology
+
+
+class PricedPlatform(Protocol):
+    """The interface of a platform module."""
+
+    def location(self, topology: Topology) -> str:
+        """Return the stack's location, as it appears in the price list's file name."""
+
+    def parts(self, topology: Topology) -> Iterable[Part]:
+        """Return the resources that have a monthly price."""
+
+
+PLATFORMS: Mapping[str, PricedPlatform] = {"scaleway": scaleway_cost}
+"""The platforms with prices. Each has a module ``cost``, and price lists in ``platforms/prices``."""
+
 
 _ABOUT = """List the billable resources that `up` creates, with their monthly list prices. So far, there are prices
 only for Scaleway Instances in fr-par-1.
@@ -47,7 +63,7 @@ def run(options: argparse.Namespace) -> int:
 
 def _build_bill(stack: StackFile) -> Bill:
     foundation = read_foundation(stack)
-    foundation_parts = tuple(scaleway.foundation_parts(foundation)) if foundation else ()
+    foundation_parts = tuple(scaleway_cost.foundation_parts(foundation)) if foundation else ()
     if foundation and not stack.has_cluster:
         return Bill("scaleway", foundation.zone, foundation_parts, PriceList.of("scaleway", foundation.zone))
     topology = load_topology(stack)

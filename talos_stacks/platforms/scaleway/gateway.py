@@ -8,8 +8,8 @@ from typing import Self, cast
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway import gateway as api
 from talos_stacks.core.ports import TALOS_API_PORT, PortForward
-from talos_stacks.engine.ports.gateway import Gateway, PortForwardError, StateSource
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
+from talos_stacks.platforms.gateway import Gateway, PortForwardError, StateSource
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import ScalewaySettings, Topology
 from talos_stacks.topology.node import PortForwardMode
