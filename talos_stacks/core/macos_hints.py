@@ -15,10 +15,3 @@ def with_local_network_hint(hint: str) -> str:
     if not is_macos():
         return hint
     return f"{hint}; on macOS, allow your terminal in System Settings > Privacy & Security > Local Network"
-
-
-def with_ca_hint(hint: str) -> str:
-    """Name both places for a private CA. The providers read only the keychain, and Python reads only files."""
-    if not is_macos():
-        return hint
-    return f"{hint}; on macOS, a CA must be both in the keychain and in a bundle that SSL_CERT_FILE names ({GUIDE})"

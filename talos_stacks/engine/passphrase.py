@@ -68,7 +68,7 @@ def given_passphrase() -> str | None:
     """Return the passphrase in the environment, as Pulumi's ``readPassphrase`` finds it."""
     if PASSPHRASE not in os.environ and (file := os.environ.get(f"{PASSPHRASE}_FILE")):
         with suppress(OSError):  # Pulumi reports it
-            return Path(file).read_text(errors="replace").strip()
+            return Path(file).read_text(errors="replace", encoding="utf-8").strip()
     return os.environ.get(PASSPHRASE)
 
 

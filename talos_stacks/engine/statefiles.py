@@ -47,7 +47,9 @@ class StateFiles:
     def pending_operations(self) -> list[dict[str, Any]]:
         """Return the pending operations, or none if the state cannot be read."""
         try:
-            state = json.loads((self._root / ".pulumi/stacks" / self._project / f"{self._stack}.json").read_text())
+            state = json.loads(
+                (self._root / ".pulumi/stacks" / self._project / f"{self._stack}.json").read_text(encoding="utf-8")
+            )
         except (OSError, ValueError):
             return []
         return (state["checkpoint"].get("latest") or {}).get("pending_operations") or []
@@ -61,7 +63,7 @@ class StateFiles:
 
 def _is_json(path: Path) -> bool:
     try:
-        json.loads(path.read_text())
+        json.loads(path.read_text(encoding="utf-8"))
     except ValueError:
         return False
     return True

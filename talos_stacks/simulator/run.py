@@ -123,7 +123,7 @@ class Run:
     def settings(self) -> dict[str, Any]:
         """Return the contents of run.json, such as the PID and the start-up settings, or {} if there is no lab."""
         try:
-            settings = json.loads((self.folder / SETTINGS_FILE).read_text())
+            settings = json.loads((self.folder / SETTINGS_FILE).read_text(encoding="utf-8"))
         except (OSError, ValueError, RecursionError):
             return {}
         return settings if isinstance(settings, dict) else {}
@@ -132,7 +132,7 @@ class Run:
         """Merge settings into run.json atomically."""
         merged = self.settings() | settings
         temporary = self.folder / f".run.{os.getpid()}"
-        temporary.write_text(json.dumps(merged, indent=1))
+        temporary.write_text(json.dumps(merged, indent=1), encoding="utf-8")
         temporary.replace(self.folder / SETTINGS_FILE)
 
     def create(self) -> None:
@@ -144,7 +144,7 @@ class Run:
         self.socket.parent.mkdir(exist_ok=True, mode=0o700)
         if not self.passphrase.exists():
             self.passphrase.touch(mode=0o600)
-            self.passphrase.write_text(secrets.token_urlsafe(24))
+            self.passphrase.write_text(secrets.token_urlsafe(24), encoding="utf-8")
 
     def remove(self) -> None:
         """Delete the lab's folder and socket."""

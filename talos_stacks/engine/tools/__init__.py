@@ -65,7 +65,9 @@ class Tool:
     @property
     def version(self) -> str:
         """The pinned version, such as 3.6.5."""
-        match = re.search(rf"{re.escape(self.module)} v(\d+\.\d+\.\d+)", (self.folder / "go.mod").read_text())
+        match = re.search(
+            rf"{re.escape(self.module)} v(\d+\.\d+\.\d+)", (self.folder / "go.mod").read_text(encoding="utf-8")
+        )
         if not match:
             raise ToolError(f"{self.folder / 'go.mod'} does not pin {self.module}")
         return match.group(1)
@@ -127,7 +129,10 @@ def _reconcile_with_project(tool: Tool, folder: Path, report: Callable[[str], No
     """Compare a cached release with this project's checksums, or record it. Another project may have downloaded it."""
     if not (folder / RECEIPT).exists():  # Release 0.11.0 left none.
         return
-    checksums, pins = parse_checksums((folder / RECEIPT).read_text()), (tool.released_with or tool).pinned_checksums()
+    checksums, pins = (
+        parse_checksums((folder / RECEIPT).read_text(encoding="utf-8")),
+        (tool.released_with or tool).pinned_checksums(),
+    )
     require_agreement(checksums, pins, str(folder), "delete that folder to download it again")
     if download_host():
         with suppress(OSError):  # a read-only project

@@ -123,7 +123,7 @@ def _run_go(command: list[str], folder: Path, defaults: Mapping[str, str], read:
     environment["GOWORK"] = "off"
     try:
         process = subprocess.Popen(
-            command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+            command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8"
         )
     except OSError as error:
         raise ToolError(

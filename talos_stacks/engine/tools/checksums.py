@@ -55,7 +55,7 @@ def record_checksums(found: Mapping[str, str], pins: Mapping[str, str], report: 
     if not (new and path):
         return
     has_open_line = path.exists() and path.read_bytes()[-1:] not in (b"", b"\n")
-    with path.open("a") as file:  # One write at the end loses no line of another process.
+    with path.open("a", encoding="utf-8") as file:  # One write at the end loses no line of another process.
         file.write("\n" * has_open_line + format_checksums(new))
     report(f"==> recorded checksums in {path}; commit that file")
 

@@ -68,7 +68,7 @@ def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
         unpacked.mkdir(parents=True)
         try:
             checksums = _fetch_verified(plan, staging / plan.archive, report)
-            (unpacked / RECEIPT).write_text(format_checksums(checksums))
+            (unpacked / RECEIPT).write_text(format_checksums(checksums), encoding="utf-8")
             _unpack(staging / plan.archive, plan.release.programs, unpacked)
             if not plan.is_usable(unpacked / plan.program.name):
                 raise UnavailableError(f"{plan.archive} has no {plan.program.name} that runs on this machine")

@@ -101,7 +101,7 @@ def is_verified(plugin: Plugin) -> bool:
 
 def _receipt(plugin: Plugin) -> dict[str, str]:
     path, archive = plugin.folder / RECEIPT, plugin.archives().get(current_platform())
-    checksum = path.read_text().strip() if path.is_file() else ""
+    checksum = path.read_text(encoding="utf-8").strip() if path.is_file() else ""
     return {archive: checksum} if archive and checksum else {}
 
 
@@ -174,6 +174,6 @@ def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], No
         result = Launch([str(pulumi), *arguments], {**os.environ, **NO_UPDATE_CHECK}).capture()
     if result.returncode:
         raise ToolError(f"Pulumi cannot install {name}: {result.stderr.strip()}")
-    (plugin.folder / RECEIPT).write_text(f"{actual}\n")
+    (plugin.folder / RECEIPT).write_text(f"{actual}\n", encoding="utf-8")
     record_or_warn({name: actual}, pins, report)
     return ""

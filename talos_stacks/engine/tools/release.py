@@ -61,7 +61,7 @@ def format_checksums(checksums: Mapping[str, str]) -> str:
 def read_pins(folder: Path) -> dict[str, str]:
     """Return the SHA-256 of each archive that is pinned in a folder."""
     path = folder / PINNED_CHECKSUMS
-    return parse_checksums(path.read_text()) if path.exists() else {}
+    return parse_checksums(path.read_text(encoding="utf-8")) if path.exists() else {}
 
 
 def asset_url(host: str, repository: str, version: str, name: str) -> str:

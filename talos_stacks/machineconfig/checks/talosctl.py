@@ -106,7 +106,7 @@ def _run(program: str, *arguments: str) -> "subprocess.CompletedProcess[str] | N
         return subprocess.run(
             [program, *arguments],
             capture_output=True,
-            text=True,
+            encoding="utf-8",
             timeout=_TIMEOUT,
             check=False,
             stdin=subprocess.DEVNULL,

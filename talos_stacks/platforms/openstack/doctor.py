@@ -7,7 +7,6 @@ from typing import Any
 
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.openstack_forwards import FloatingIp
-from talos_stacks.core.macos_hints import with_ca_hint
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.platforms.checks import (
     Access,
@@ -39,9 +38,7 @@ async def check(topology: Topology, access: Access) -> list[Finding]:
     try:
         token = await session.log_in()
     except CloudError as error:
-        hint = with_ca_hint(
-            "check platform.authUrl, the network path to it, and that the cloud's CA is in the trust store"
-        )
+        hint = "check platform.authUrl, the network path to it, and that the cloud's CA is in the trust store"
         if error.is_permanent:
             key = "user" if settings.user else "applicationCredential"
             hint = f"check platform.{key}, or {access.secret_hint(_SECRET)}"

@@ -8,7 +8,7 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
-from talos_stacks.core.macos_hints import with_ca_hint, with_local_network_hint
+from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.findings import Finding, Path, join_names
 from talos_stacks.platforms.checks import (
     Access,
@@ -75,9 +75,8 @@ def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Acces
     hint = "check platform.endpoint and the network path to it"
     if "mismatch, certificate is not valid for" in str(error):
         hint = "the certificate is trusted, but is not for this name; use one of its names in platform.endpoint"
-    elif "CERTIFICATE_VERIFY_FAILED" in str(error):
+    elif "certificate" in str(error):  # OpenSSL and the keychain of macOS have different messages
         hint = "add the host's /etc/pve/pve-root-ca.pem to the trust store, or set platform.insecure"
-        hint = with_ca_hint(hint)
     elif error.status is None:
         hint = with_local_network_hint(hint)
     return cannot_connect("proxmox", f"cannot query {settings.endpoint}: {error}", hint)

@@ -135,7 +135,7 @@ def _configure(run: Run, password: str) -> None:
     folder = run.folder / "bmc"
     folder.mkdir(exist_ok=True)
     digest = bcrypt.hashpw(password.encode(), bcrypt.gensalt(_BCRYPT_ROUNDS)).decode()
-    (folder / "users").write_text(f"{_USERNAME}:{digest}\n")
+    (folder / "users").write_text(f"{_USERNAME}:{digest}\n", encoding="utf-8")
     # The virtual media driver has no settings for the folder of its downloads and for proxies.
     tempfile.tempdir, os.environ["no_proxy"] = str(folder), "*"
     logging.getLogger("werkzeug").setLevel(logging.WARNING)  # the journal has the requests

@@ -240,7 +240,11 @@ class Gateways:
         return Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
 
     def _list_gateways(self) -> list[Gateway]:
-        inventory = json.loads(self._inventory_file.read_text())["things"] if self._inventory_file.exists() else {}
+        inventory = (
+            json.loads(self._inventory_file.read_text(encoding="utf-8"))["things"]
+            if self._inventory_file.exists()
+            else {}
+        )
         created = [
             Gateway(gateway_id.rpartition("/")[2], inventory[address]["name"], gateway_id.partition("/")[0])
             for gateway_id, entry in inventory.items()

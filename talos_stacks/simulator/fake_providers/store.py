@@ -43,11 +43,13 @@ class Store:
     def is_revoked(self, *credential: object) -> bool:
         """Return whether a part of a credential, such as its ID or its secret, is in the lab's list of revoked ones."""
         file = self._path.with_name(REVOKED_CREDENTIALS)
-        return file.exists() and any(line in credential for line in file.read_text().splitlines() if line)
+        return file.exists() and any(
+            line in credential for line in file.read_text(encoding="utf-8").splitlines() if line
+        )
 
     def read(self) -> State:
         """Return the current state."""
-        state = json.loads(self._path.read_text()) if self._path.exists() else {}
+        state = json.loads(self._path.read_text(encoding="utf-8")) if self._path.exists() else {}
         return {section: state.get(section, {}) for section in self._sections}
 
     @contextlib.contextmanager

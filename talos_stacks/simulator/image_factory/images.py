@@ -20,7 +20,7 @@ from talos_stacks.machinery.yaml.load import load
 
 OFFICIAL_EXTENSIONS = frozenset(
     f"siderolabs/{name}"
-    for line in Path(__file__).with_name("extensions.txt").read_text().splitlines()
+    for line in Path(__file__).with_name("extensions.txt").read_text(encoding="utf-8").splitlines()
     if not line.startswith("#")
     for name in line.split()
 )

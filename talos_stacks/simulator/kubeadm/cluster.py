@@ -133,7 +133,7 @@ class KubeadmCluster:
         shutil.copytree(kubernetes / "pki", folder / "pki", dirs_exist_ok=True)
         shutil.copy2(kubernetes / "admin.conf", folder / "admin.conf")
         (folder / "token").touch(mode=0o600)
-        (folder / "token").write_text(f"{self._site.token}\n")
+        (folder / "token").write_text(f"{self._site.token}\n", encoding="utf-8")
 
     async def _allow_joining(self, machine: KubeadmMachine) -> None:
         control_plane = machine.control_plane

@@ -73,7 +73,10 @@ class StaticPod:
 
 def read(root: Path) -> dict[str, StaticPod]:
     """Return the static pods of the machine whose files are below ``root``, by name."""
-    pods = (StaticPod(yaml.safe_load(path.read_text())) for path in (root / "etc/kubernetes/manifests").glob("*.yaml"))
+    pods = (
+        StaticPod(yaml.safe_load(path.read_text(encoding="utf-8")))
+        for path in (root / "etc/kubernetes/manifests").glob("*.yaml")
+    )
     return {pod.name: pod for pod in pods}
 
 

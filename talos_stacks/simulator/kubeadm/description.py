@@ -116,7 +116,7 @@ def read_cluster_configuration() -> dict[str, Any]:
     if not name:
         return {}
     try:
-        documents = [*yaml.safe_load_all(Path(name).read_text())]
+        documents = [*yaml.safe_load_all(Path(name).read_text(encoding="utf-8"))]
     except (OSError, yaml.YAMLError) as error:
         raise LabError(f"{KUBEADM_VARIABLE}={name}: {error}") from error
     configurations = [

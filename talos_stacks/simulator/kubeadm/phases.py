@@ -84,7 +84,7 @@ def write_files(root: Path, token: str) -> None:
         "kind": "KubeSchedulerConfiguration",
         "clientConnection": {"kubeconfig": str(kubernetes / "scheduler.conf")},
     }
-    (kubernetes / "kubescheduler-config.yaml").write_text(json.dumps(scheduler))
+    (kubernetes / "kubescheduler-config.yaml").write_text(json.dumps(scheduler), encoding="utf-8")
     key = {"name": "key", "secret": base64.b64encode(hashlib.sha256(token.encode()).digest()).decode()}
     encryption = {
         "apiVersion": "apiserver.config.k8s.io/v1",
@@ -93,7 +93,7 @@ def write_files(root: Path, token: str) -> None:
     }
     file = kubernetes / "ssl/secrets_encryption.yaml"
     file.touch(mode=0o600)
-    file.write_text(json.dumps(encryption))
+    file.write_text(json.dumps(encryption), encoding="utf-8")
 
 
 def local_proxy() -> dict[str, Any]:
@@ -182,7 +182,7 @@ class Kubeadm:
     def _write_configuration(self, node: NodeSpec, root: Path, name: str, *certificates: str) -> str:
         file = root / f"{name}.yaml"
         file.touch(mode=0o600)
-        file.write_text(self._spec.documents(node, self._token, *certificates))
+        file.write_text(self._spec.documents(node, self._token, *certificates), encoding="utf-8")
         return str(file)
 
     async def _phase(self, *phase: str, dry_run_dir: Path | None = None, **options: str) -> None:

@@ -79,7 +79,7 @@ def update_files(run: Run) -> list[Path]:
 
 def is_deployed(run: Run) -> bool:
     """Return whether an update of the lab's stack has succeeded, whoever ran it, and no destroy has since."""
-    for update in (json.loads(file.read_text()) for file in update_files(run)):
+    for update in (json.loads(file.read_text(encoding="utf-8")) for file in update_files(run)):
         if update["result"] == "succeeded" and update["kind"] in ("update", "destroy"):
             return bool(update["kind"] == "update")
     return False

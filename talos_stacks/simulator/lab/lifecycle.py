@@ -293,7 +293,7 @@ def _launch_simulator(run: Run, timeout: float) -> None:
     deadline = time.monotonic() + timeout
     while not run.settings().get("ready"):
         if process.poll() is not None or time.monotonic() > deadline:
-            tail = run.log.read_text(errors="replace").strip().splitlines()[-8:]
+            tail = run.log.read_text(errors="replace", encoding="utf-8").strip().splitlines()[-8:]
             _stop(run, keep=True)
             raise LabError("the simulator did not start:\n  " + "\n  ".join(tail or [f"see {run.log}"]))
         time.sleep(0.02)

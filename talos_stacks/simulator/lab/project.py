@@ -73,7 +73,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     """Write a copy of a stack file with generated secrets."""
     target = run.project / stack.path.name
     previous = _load(target) if target.exists() else {}
-    passphrase = Passphrase(run.passphrase.read_text(), previous.get("encryptionsalt"))
+    passphrase = Passphrase(run.passphrase.read_text(encoding="utf-8"), previous.get("encryptionsalt"))
     required = required_secrets(stack, root) | (scaleway_keys(run) if stack.object_storage else {})
     copy = _load(stack.path)
     _forget_changed_secrets(previous.get("config") or {}, copy, target.with_suffix(".secrets.json"))
@@ -97,7 +97,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
         config.setdefault(f"{PROJECT}:{name}", lab.secret((f"{PROJECT}:{name}",), pattern))
     copy["encryptionsalt"] = passphrase.state
     _, *shared = stackfile.settings_files(stack.name, stack.path.parent.absolute())
-    Path(f"{target}{plugins.SHARED_LIST_SUFFIX}").write_text("".join(f"{path}\n" for path in shared))
+    Path(f"{target}{plugins.SHARED_LIST_SUFFIX}").write_text("".join(f"{path}\n" for path in shared), encoding="utf-8")
     _dump(copy, target)
 
 
@@ -108,7 +108,7 @@ def _forget_changed_secrets(generated: dict[str, Any], source: Mapping[str, Any]
     """
     encryption = _digest([source.get(key) for key in ENCRYPTION_KEYS])
     current = {key: _digest(value) for key, value in (source.get("config") or {}).items() if is_encrypted(value)}
-    before = json.loads(record.read_text()).get(encryption, {}) if record.exists() else {}
+    before = json.loads(record.read_text(encoding="utf-8")).get(encryption, {}) if record.exists() else {}
     for key, value in current.items():
         if before.get(key, value) != value and key not in _NOT_GENERATED:
             generated.pop(key, None)
@@ -180,7 +180,7 @@ def import_kubeadm(config: dict[str, Any], run: Run, passphrase: Passphrase) -> 
     if isinstance(cluster, dict) and folder.exists():
         cluster["secrets"] = {**(cluster.get("secrets") or {}), "importFrom": str(folder / "pki")}
         cluster["secrets"].pop("generate", None)
-        token = (folder / "token").read_text().strip()
+        token = (folder / "token").read_text(encoding="utf-8").strip()
         config[f"{PROJECT}:bootstrapToken"] = {"secure": passphrase.encrypt(token)}
         _waive_version_check(cluster, version_in(Path(run.settings()["kubernetes"])))
 
@@ -260,7 +260,7 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     names |= dict.fromkeys(stack.passphrases, "{value}")
     if not stack.cluster:
         return names
-    templates = (template.read_text() for template in Sources(root / "patches").templates)
+    templates = (template.read_text(encoding="utf-8") for template in Sources(root / "patches").templates)
     for text in (*templates, *strings_in(stack.cluster)):  # chart values use secret() too
         for name in _SECRET_CALL.findall(text):
             names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))

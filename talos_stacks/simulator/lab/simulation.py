@@ -40,11 +40,11 @@ def _hosts_file(*stacks: StackFile) -> str:
 
 def _isolate(run: Run, *stacks: StackFile) -> None:
     """Move this process into an isolated namespace that resolves the stacks' hostnames to simulated services."""
-    run.hosts.write_text(_hosts_file(*stacks))
+    run.hosts.write_text(_hosts_file(*stacks), encoding="utf-8")
     nsswitch = run.folder / "nsswitch.conf"
-    nsswitch.write_text("passwd: files\ngroup: files\nhosts: files\n")
+    nsswitch.write_text("passwd: files\ngroup: files\nhosts: files\n", encoding="utf-8")
     resolver = run.folder / "resolv.conf"
-    resolver.write_text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")
+    resolver.write_text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n", encoding="utf-8")
     targets = {"/etc/hosts": run.hosts, "/etc/nsswitch.conf": nsswitch, "/etc/resolv.conf": resolver}
     namespace.isolate({Path(target): source for target, source in targets.items()})
 

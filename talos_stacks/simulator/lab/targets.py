@@ -81,7 +81,7 @@ class TargetInvariants:
     def _has_node(self, stack: str, receiver: Entry) -> bool:
         """Return whether URNs in a stack's state end with the cluster name and the hostname of a write's receiver."""
         try:
-            state = (self._run.folder / "state/.pulumi/stacks" / PROJECT / f"{stack}.json").read_text()
+            state = (self._run.folder / "state/.pulumi/stacks" / PROJECT / f"{stack}.json").read_text(encoding="utf-8")
         except FileNotFoundError:
             return False
         return f'{tokens.CLUSTER}::{receiver["cluster_name"]}"' in state and f'::{receiver["hostname"]}"' in state

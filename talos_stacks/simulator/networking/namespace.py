@@ -55,7 +55,7 @@ def make_all_addresses_local() -> None:
     """Make every IP address local, so that it can be bound and reached. IPv6 is skipped where it is unavailable."""
     _add_local_route(socket.AF_INET)
     with contextlib.suppress(OSError):
-        NONLOCAL_BIND.write_text("1")
+        NONLOCAL_BIND.write_text("1", encoding="utf-8")
         _add_local_route(socket.AF_INET6)
 
 
@@ -63,7 +63,7 @@ def make_address_local(address: str) -> None:
     """Make one IP address local."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     if family == socket.AF_INET6:
-        NONLOCAL_BIND.write_text("1")
+        NONLOCAL_BIND.write_text("1", encoding="utf-8")
     _add_local_route(family, socket.inet_pton(family, address))
 
 
@@ -123,7 +123,9 @@ def unavailable_reason() -> str | None:
     if sys.platform != "linux":
         return "network namespaces need Linux; on macOS and Windows use a Linux virtual machine, a container or WSL 2"
     probe = subprocess.run(
-        [sys.executable, "-P", "-m", "talos_stacks.simulator.networking.namespace"], capture_output=True, text=True
+        [sys.executable, "-P", "-m", "talos_stacks.simulator.networking.namespace"],
+        capture_output=True,
+        encoding="utf-8",
     )
     if probe.returncode == 0:
         return None
@@ -213,7 +215,7 @@ def ancestors(pid: int) -> list[int]:
     while pid > 1:
         chain.append(pid)
         try:
-            pid = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+            pid = int(Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[1])
         except OSError:
             break
     return chain
@@ -228,9 +230,9 @@ def _unshare() -> None:
             pass
     user, group = os.geteuid(), os.getegid()
     call_libc("unshare", CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS)
-    Path("/proc/self/setgroups").write_text("deny")
-    Path("/proc/self/uid_map").write_text(f"0 {user} 1")
-    Path("/proc/self/gid_map").write_text(f"0 {group} 1")
+    Path("/proc/self/setgroups").write_text("deny", encoding="utf-8")
+    Path("/proc/self/uid_map").write_text(f"0 {user} 1", encoding="utf-8")
+    Path("/proc/self/gid_map").write_text(f"0 {group} 1", encoding="utf-8")
     return None
 
 
@@ -244,7 +246,7 @@ def call_libc(name: str, *arguments: object) -> None:
 
 def _sysctl(name: str) -> str | None:
     try:
-        return (Path("/proc/sys") / name).read_text().strip()
+        return (Path("/proc/sys") / name).read_text(encoding="utf-8").strip()
     except OSError:
         return None
 

@@ -27,4 +27,4 @@ async def describe_restored_data(kubeconfig: str) -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(f"{asyncio.run(describe_restored_data(Path(sys.argv[1]).read_text()))}\n")
+    sys.stdout.write(f"{asyncio.run(describe_restored_data(Path(sys.argv[1]).read_text(encoding='utf-8')))}\n")

@@ -241,7 +241,7 @@ def _run_command(stack: StackFile, *command: str) -> CommandResult:
     """Run a talos-stacks command on a stack."""
     arguments = [sys.executable, "-P", "-m", "talos_stacks.cli", *command, "--output", "json"]
     where = ["--project", str(stack.path.parent), "--stack", stack.name]
-    result = subprocess.run([*arguments, *where], capture_output=True, text=True, check=False)
+    result = subprocess.run([*arguments, *where], capture_output=True, encoding="utf-8", check=False)
     try:
         return CommandResult(json.loads(result.stdout))
     except ValueError:

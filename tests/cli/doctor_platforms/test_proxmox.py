@@ -220,19 +220,12 @@ def test_certificate_error_has_the_hint_for_its_cause(cluster, reason, hint):
 
 
 @pytest.mark.parametrize("system", ["Darwin", "Linux"])
-@pytest.mark.parametrize(
-    ("error", "fix"),
-    [
-        ("[SSL: CERTIFICATE_VERIFY_FAILED] unable to get local issuer certificate", "keychain and in a bundle"),
-        ("All connection attempts failed", "Local Network"),
-    ],
-)
-def test_failed_connection_names_the_settings_of_macos_only_there(cluster, error, fix, system, monkeypatch):
+def test_failed_connection_names_the_settings_of_macos_only_there(cluster, system, monkeypatch):
     def fail(request):
-        raise httpx.ConnectError(error)
+        raise httpx.ConnectError("All connection attempts failed")
 
     monkeypatch.setattr("platform.system", lambda: system)
-    assert (fix in diagnose(fail, cluster)[0].hint) is (system == "Darwin")
+    assert ("Local Network" in diagnose(fail, cluster)[0].hint) is (system == "Darwin")
 
 
 def test_privileges_for_moving_the_cloud_init_drive_are_required(api, cluster):

@@ -86,4 +86,4 @@ class WorkflowRun:
 
     def _git(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
         command = ["git", *arguments]
-        return subprocess.run(command, cwd=self._folder, capture_output=True, text=True, check=False)  # noqa: S603
+        return subprocess.run(command, cwd=self._folder, capture_output=True, encoding="utf-8", check=False)  # noqa: S603

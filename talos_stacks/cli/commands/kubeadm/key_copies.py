@@ -28,7 +28,7 @@ def find_key_copies(folders: Sequence[Path], bundle: Bundle) -> Iterator[tuple[P
     """
     trusted = [(read_key(getattr(bundle, name).key).public_key(), label) for name, label in _KEYS.items()]
     for path in dict.fromkeys(file for folder in folders for file in _candidate_files(folder)):
-        text = path.read_text(errors="replace")
+        text = path.read_text(errors="replace", encoding="utf-8")
         try:
             key = None if path.suffix == ".conf" else read_key(convert_key(text)).public_key()
         except ValueError:  # some other kind of file

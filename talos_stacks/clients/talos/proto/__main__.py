@@ -58,7 +58,9 @@ def generate(into: Path) -> tuple[Path, ...]:
         origins = {f".{proto.package}.{kind.name}": proto.name for proto in protos for kind in proto.message_type}
         for proto in protos:
             if proto.service:
-                Path(work, proto.name.replace(".proto", "_grpc.py")).write_text(_service_source(proto, origins))
+                Path(work, proto.name.replace(".proto", "_grpc.py")).write_text(
+                    _service_source(proto, origins), encoding="utf-8"
+                )
         return tuple(_write(file, into) for file in sorted(Path(work, _PACKAGE).iterdir()))
 
 

@@ -231,7 +231,7 @@ def _read_description() -> Mapping[str, Any]:
     if not path:
         return {}
     try:
-        description = yaml.safe_load(Path(path).read_text())
+        description = yaml.safe_load(Path(path).read_text(encoding="utf-8"))
     except (OSError, yaml.YAMLError):
         description = None
     if not isinstance(description, dict):

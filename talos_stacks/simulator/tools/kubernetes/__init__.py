@@ -26,7 +26,7 @@ MINORS = tuple(sorted((Contract(*map(int, path.name[1:].split("."))) for path in
 
 def pinned_version(minor: Contract) -> str:
     """Return the pinned release of a minor version, such as v1.35.4."""
-    match = re.search(r"k8s\.io/kubernetes (v\S+)", (_folder(minor) / "go.mod").read_text())
+    match = re.search(r"k8s\.io/kubernetes (v\S+)", (_folder(minor) / "go.mod").read_text(encoding="utf-8"))
     assert match  # noqa: S101 - our own file
     return match[1]
 
