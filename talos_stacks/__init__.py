@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 
 from talos_stacks import deprecated
 from talos_stacks.core import process
-from talos_stacks.core.lazy import lazy_exports
+from talos_stacks.core.process import lazy_exports
 
 if TYPE_CHECKING:
     from talos_stacks.components import *  # noqa: F403

@@ -11,8 +11,8 @@ from enum import StrEnum
 from typing import TypeAlias
 
 from talos_stacks.core.progress import WARNING_PREFIX as WARNING_PREFIX
-from talos_stacks.core.secret_patterns import URL_CREDENTIALS as URL_CREDENTIALS
-from talos_stacks.core.secret_patterns import has_credential
+from talos_stacks.core.secrets.formats import URL_CREDENTIALS as URL_CREDENTIALS
+from talos_stacks.core.secrets.formats import has_credential
 
 Path: TypeAlias = tuple[str | int, ...]
 """The keys and indexes that lead to a value, such as ``("nodes", 2, "address")``."""

@@ -14,8 +14,8 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
-from talos_stacks.core import masking
-from talos_stacks.core.pipeline import is_pipeline
+from talos_stacks.core.environment import is_pipeline
+from talos_stacks.core.secrets import masking
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
 from tests.without_lab import without_lab

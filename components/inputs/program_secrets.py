@@ -5,7 +5,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.core.masking import add_secrets
+from talos_stacks.core.secrets.masking import add_secrets
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, RECOVERED_SECRETS_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 

@@ -31,7 +31,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     BootstrapRequest,
     BootstrapResponse,
 )
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name

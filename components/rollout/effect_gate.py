@@ -7,7 +7,7 @@ from functools import partial
 import pulumi
 
 from talos_stacks.clients.talos import TalosError
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, retry_unknown
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection

@@ -10,7 +10,7 @@ import pulumi
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.lifecycle.health.polling import label, poll_until
 from talos_stacks.lifecycle.node.config_markers import settled_configs

@@ -8,8 +8,8 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.core import progress
+from talos_stacks.core.concurrency import Once
 from talos_stacks.core.machine_identity import MANUAL, accepted_nodes
-from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.health.identity import find_wrong_machines
 from talos_stacks.lifecycle.health.polling import WaitOptions, label
 from talos_stacks.machineconfig import NodeFacts

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.core.concurrency import Once
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.once import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.quorum import is_outage_accepted
 from talos_stacks.lifecycle.rollout.operation import NodeOperation

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.core import progress
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.cluster import wait_to_join

@@ -6,7 +6,7 @@ from functools import cached_property
 
 import pulumi
 
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.rollout.changes import early_config
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, UpdateFacts

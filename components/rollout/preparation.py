@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 
 import pulumi
 
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.plan import StepKind

@@ -9,7 +9,7 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.machinery.releases.versions import image_version
 from talos_stacks.state.deployed import DeployedState

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 
 import pulumi
 
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology

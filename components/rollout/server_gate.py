@@ -10,8 +10,8 @@ import pulumi
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core import progress
+from talos_stacks.core.concurrency import Once
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.platforms.bare_metal.servers import describe_boot
 from talos_stacks.topology import Node

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.health.unmet import Unknown

@@ -9,7 +9,7 @@ from pulumi.runtime import config, settings
 from pulumi.runtime._callbacks import _CallbackServicer
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
-from talos_stacks.core.masking import add_secrets, mask
+from talos_stacks.core.secrets.masking import add_secrets, mask
 from talos_stacks.engine.plain_hints import address_plain_hints
 
 from .registry import current_program

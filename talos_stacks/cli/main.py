@@ -17,8 +17,8 @@ from talos_stacks.cli.output.terminal import colorize, print_progress, print_res
 from talos_stacks.core.console.help_page import HelpParser, format_row, format_text
 from talos_stacks.core.console.hints import address_command, hints_for
 from talos_stacks.core.console.wrapping import wrap
-from talos_stacks.core.masking import masked_streams
-from talos_stacks.core.organization import use_organization
+from talos_stacks.core.environment import use_organization
+from talos_stacks.core.secrets.masking import masked_streams
 from talos_stacks.engine.flags import flag_names
 from talos_stacks.findings import nearest
 

@@ -12,7 +12,7 @@ import httpx
 
 from talos_stacks.clients.http_clients import async_client, provider_verification
 from talos_stacks.clients.rejected_logins import describe_rejection, find_rejection, record_rejection
-from talos_stacks.core.masking import masked_line
+from talos_stacks.core.secrets.masking import masked_line
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 300  # characters

@@ -11,7 +11,7 @@ from urllib.parse import quote, urljoin
 from talos_stacks.clients.http_clients import async_client, provider_verification
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.rejected_logins import describe_rejection
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 
 _TIMEOUT = 20.0  # seconds, for each request
 NO_ROUTE = 595

@@ -21,7 +21,7 @@ from sushy.connector import Connector
 
 from talos_stacks.clients import redfish_vendors as vendors
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
-from talos_stacks.core.masking import MASK, masked_line
+from talos_stacks.core.secrets.masking import MASK, masked_line
 
 _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180

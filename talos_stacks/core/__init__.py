@@ -1,1 +1,1 @@
-"""Small utilities that any package may use. They import nothing else from talos-stacks."""
+"""The console, secrets, files, polling and other basics. They import nothing else from talos-stacks."""

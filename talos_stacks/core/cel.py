@@ -13,7 +13,7 @@ from celpy.evaluation import CELEvalError, CELSyntaxError, CELUnsupportedError, 
 from lark import Token, Tree
 
 from talos_stacks.core.limits import CEL_LENGTH, CEL_LOOPS, HEALTH_CHECK_STEPS
-from talos_stacks.core.masking import mask
+from talos_stacks.core.secrets.masking import mask
 
 VARIABLES = ("apiVersion", "kind", "metadata", "spec", "status", "data", "object")
 """The top-level fields of the object, as in Flux, and the whole object, as in tuppr."""

@@ -6,7 +6,7 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.engine.signals import STOP_SIGNALS, forwarding, shell_code
 
 Result = subprocess.CompletedProcess[str]

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.engine.stack import PulumiError, PulumiStack, is_cloud, stack_setting
 from talos_stacks.findings import Finding, Location
 

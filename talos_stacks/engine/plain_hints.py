@@ -4,8 +4,8 @@ import os
 import re
 
 from talos_stacks.core.console.hints import address_hints_to
+from talos_stacks.core.environment import StackName, use_organization
 from talos_stacks.core.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
-from talos_stacks.core.organization import StackName, use_organization
 from talos_stacks.engine.flags import STACK_FLAGS
 from talos_stacks.engine.users_path import is_on_users_path, scripts_folder
 

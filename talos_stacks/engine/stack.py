@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.core.environment import StackName, qualify
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
-from talos_stacks.core.masking import add_credentials, add_secrets
-from talos_stacks.core.organization import StackName, qualify
+from talos_stacks.core.secrets.masking import add_credentials, add_secrets
 from talos_stacks.engine.downloads import prepare_downloads
 from talos_stacks.engine.errors import PulumiError as PulumiError
 from talos_stacks.engine.flags import STACK_FLAGS, flag_values, working_folder

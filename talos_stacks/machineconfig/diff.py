@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import Any
 
-from talos_stacks.core.masking import mask
+from talos_stacks.core.secrets.masking import mask
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, Path, kind_of, leaves, title_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import (

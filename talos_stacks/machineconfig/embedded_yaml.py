@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from talos_stacks.core.secret_patterns import is_sensitive_name
+from talos_stacks.core.secrets.formats import is_sensitive_name
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode, alias_of, compose

@@ -12,7 +12,7 @@ from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import Document

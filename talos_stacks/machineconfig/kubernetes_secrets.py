@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from talos_stacks.core.secret_patterns import (
+from talos_stacks.core.secrets.formats import (
     SWITCHES,
     is_clearly_public,
     is_referring_name,

@@ -15,7 +15,7 @@ from functools import lru_cache
 from itertools import takewhile
 from typing import Any
 
-from talos_stacks.core.masking import is_secret_name
+from talos_stacks.core.secrets.masking import is_secret_name
 from talos_stacks.core.trees import children, is_within, walk
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.placeholder import child_type_of

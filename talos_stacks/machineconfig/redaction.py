@@ -19,8 +19,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
-from talos_stacks.core.masking import contains_secret
-from talos_stacks.core.secret_patterns import (
+from talos_stacks.core.secrets.formats import (
     SWITCHES,
     assigns_secret,
     has_secret_format,
@@ -30,6 +29,7 @@ from talos_stacks.core.secret_patterns import (
     is_sensitive_name,
     may_have_secret,
 )
+from talos_stacks.core.secrets.masking import contains_secret
 from talos_stacks.machineconfig.documents import PatchDocument, parse
 from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import (

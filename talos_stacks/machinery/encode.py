@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 from functools import cmp_to_key, lru_cache
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machinery.structure import ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.emit import Argument, Verbatim
 from talos_stacks.machinery.yaml.resolve import resolve_plain

@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN
+from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem, YamlSyntaxError
 from talos_stacks.machinery.pem import PemError, convert_certificate, convert_key, pem_label, read_key

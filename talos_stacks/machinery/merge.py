@@ -11,7 +11,7 @@ values get the same result object.
 from copy import copy
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machinery.decode import can_merge
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.go_formats import Url, parse_go_url

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import groupby
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machinery import jsonpatch
 from talos_stacks.machinery.deletions import Deletion, delete, no_match_error, split_patch
 from talos_stacks.machinery.documents import (

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.core.masking import add_secrets
+from talos_stacks.core.secrets.masking import add_secrets
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.pem import certificate_problem, key_problem
 from talos_stacks.machinery.values import get

@@ -11,7 +11,7 @@ from functools import cached_property, lru_cache
 from itertools import groupby
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machinery.configuration import Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE, release_of
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, check_compatible, read_documents, v1alpha1_first

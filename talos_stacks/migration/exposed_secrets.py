@@ -6,8 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.core.private_keys import has_private_key
-from talos_stacks.core.secret_patterns import SWITCHES, is_secret_key
+from talos_stacks.core.secrets.formats import SWITCHES, has_private_key, is_secret_key
 from talos_stacks.findings import NOTHING, Finding, Location
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT, PLAINTEXT_SECRET
 from talos_stacks.project import PROJECT

@@ -10,7 +10,7 @@ from typing import ClassVar, Self
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core import tokens
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 from talos_stacks.core.ports import TALOS_API_PORT, PortForward
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology

@@ -8,7 +8,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import IO, TypedDict, Unpack, cast
 
-from talos_stacks.core.private_keys import REDACTED, redact_private_keys
+from talos_stacks.core.secrets.formats import REDACTED, redact_private_keys
 from talos_stacks.core.trees import map_strings
 from talos_stacks.simulator.clock import Clock
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from talos_stacks.core import tokens
-from talos_stacks.core.masking import MIN_LENGTH
+from talos_stacks.core.secrets.masking import MIN_LENGTH
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks.node_patches import NodePatches

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 from talos_stacks.clients.talos import decode
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
-from talos_stacks.core.masking import is_secret_name
+from talos_stacks.core.secrets.masking import is_secret_name
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from talos_stacks.core.lazy import lazy_exports
+from talos_stacks.core.process import lazy_exports
 
 if TYPE_CHECKING:
     from talos_stacks.topology.exports import *  # noqa: F403

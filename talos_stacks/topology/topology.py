@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_validator
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
 from talos_stacks.machinery.releases.versions import Version

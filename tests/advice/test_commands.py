@@ -12,8 +12,8 @@ import pytest
 from talos_stacks.cli import main
 from talos_stacks.cli.options import SINGLE_STACK
 from talos_stacks.core.console.hints import STACK_COMMANDS, address_hints, hints_for
+from talos_stacks.core.environment import use_organization
 from talos_stacks.core.internal_variables import LAB_PREFIX
-from talos_stacks.core.organization import use_organization
 from tests.advice.collection import VALUE, Text, guide_steps, messages
 from tools.docs.help_text import subcommands
 

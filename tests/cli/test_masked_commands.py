@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.core.masking import MASK, mask
+from talos_stacks.core.secrets.masking import MASK, mask
 from tests.cli.states import secret
 from tests.cli.updates import fake_updates
 from tests.documents import document

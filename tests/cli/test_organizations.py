@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.core.organization import qualify_hints, use_organization
+from talos_stacks.core.environment import qualify_hints, use_organization
 from tests.cli.pulumi_cloud import Cloud, serving
 from tests.cli.support import Run
 from tests.cli.updates import Updates, fake_updates

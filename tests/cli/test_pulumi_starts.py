@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
-from talos_stacks.core.masking import MASK
+from talos_stacks.core.secrets.masking import MASK
 from talos_stacks.lifecycle.rollout.changes import compare_cluster
 from talos_stacks.state.begun_update import BEGUN, begun_output
 from talos_stacks.state.report.differences import ChangedValue, Differences

@@ -16,7 +16,7 @@ from talos_stacks.cli.deployed.update import run_update
 from talos_stacks.cli.output.progress import View
 from talos_stacks.core import progress
 from talos_stacks.core.console.entrypoint import INTERRUPTED
-from talos_stacks.core.masking import MASK, add_secrets
+from talos_stacks.core.secrets.masking import MASK, add_secrets
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.machinery.secrets import encode_pem
 from tests.leak_search import fragments, leaks

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.core.lazy import lazy_exports
+from talos_stacks.core.process import lazy_exports
 
 
 def test_mistake_in_the_source_is_not_reported_as_a_missing_name(tmp_path, monkeypatch):

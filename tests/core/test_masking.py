@@ -25,7 +25,7 @@ from talos_stacks.clients.talos.errors import redact
 from talos_stacks.core.console import entrypoint
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.masking import (
+from talos_stacks.core.secrets.masking import (
     MASK,
     add_credentials,
     add_secrets,

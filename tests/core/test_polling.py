@@ -4,7 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 
 
 @pytest.mark.parametrize(("limits", "last"), [({}, 3), ({"attempts": 2}, 2), ({"timeout": 0}, 1)])

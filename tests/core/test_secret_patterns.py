@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.core.secret_patterns import (
+from talos_stacks.core.secrets.formats import (
     assigns_secret,
     is_clearly_public,
     is_sensitive_name,

@@ -1,7 +1,7 @@
 """Results are reused only for the very same objects."""
 
-from talos_stacks.core import sharing
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core import trees
+from talos_stacks.core.trees import once_per_object
 
 
 @once_per_object
@@ -21,5 +21,5 @@ def test_equal_objects_get_their_own_results() -> None:
 
 def test_reused_memory_never_returns_an_earlier_result() -> None:
     """Python gives each of these lists the id of the previous one, unless that is still referenced."""
-    numbers = range(2 * sharing._MAX_RESULTS + 10)
+    numbers = range(2 * trees._MAX_RESULTS + 10)
     assert [copy_of([number])[0] for number in numbers] == list(numbers)

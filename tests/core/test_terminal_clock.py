@@ -8,8 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.core import terminal_clock
-from talos_stacks.core.console import entrypoint
+from talos_stacks.core.console import entrypoint, terminal_clock
 from tests.checkout import ROOT
 
 ERASE = "\r\x1b[K"

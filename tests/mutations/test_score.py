@@ -17,9 +17,9 @@ from tests.mutations.scope import EXCLUDED, KINDS, all_modules, modules_of
 
 pytestmark = pytest.mark.slow
 
-MODULE = "talos_stacks/core/masking.py"
+MODULE = "talos_stacks/core/secrets/masking.py"
 TESTS = """
-from talos_stacks.core.masking import add_secrets, mask_json
+from talos_stacks.core.secrets.masking import add_secrets, mask_json
 
 def test_strong():
     add_secrets(["a-long-secret-value"])

@@ -13,8 +13,8 @@ from talos_stacks.components.rollout.context import RolloutContext
 
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.core.concurrency import Once
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.once import Once
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.spec import NodeTask, PriorState
 from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey

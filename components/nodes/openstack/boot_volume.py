@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 
 ROOT_DEVICES = ("/dev/vda", "/dev/sda", "/dev/xvda")
 _IN_USE_VERSION = {"OpenStack-API-Version": "volume 3.42"}

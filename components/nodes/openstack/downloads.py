@@ -15,7 +15,7 @@ from typing import cast
 
 import pulumi
 
-from talos_stacks.core.cache import user_cache
+from talos_stacks.core.environment import user_cache
 
 from ...runtime.sdk_patches import at_end_of_run
 

@@ -8,8 +8,7 @@ from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
-from talos_stacks.core.once import Once
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import Once, poll
 
 _CONCURRENCY = 10
 _BRIEF_TASKS = frozenset({"hastart", "hastop", "qmconfig", "qmstart", "qmstop", "resize"})

@@ -14,7 +14,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
-from talos_stacks.core.organization import qualify
+from talos_stacks.core.environment import qualify
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import compare

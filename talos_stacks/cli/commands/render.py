@@ -24,8 +24,8 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.core import terminal_clock
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path

@@ -17,8 +17,8 @@ from typing import TypeVar
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.core import terminal_clock
-from talos_stacks.core.masking import add_secrets, known_secrets
+from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.secrets.masking import add_secrets, known_secrets
 from talos_stacks.engine.passphrase import ask_for_passphrase
 
 T = TypeVar("T")

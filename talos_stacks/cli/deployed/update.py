@@ -16,8 +16,8 @@ from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
-from talos_stacks.core.masking import mask
-from talos_stacks.core.private_keys import redact_keys
+from talos_stacks.core.secrets.formats import redact_keys
+from talos_stacks.core.secrets.masking import mask
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.signals import shell_code
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan

@@ -5,7 +5,7 @@ import sys
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, print_question
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 
 
 def add_yes_option(parser: argparse.ArgumentParser) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.wrapping import terminal_size
-from talos_stacks.core.masking import mask
+from talos_stacks.core.secrets.masking import mask
 
 _GAP = "  "
 

@@ -10,7 +10,7 @@ from typing import IO
 
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.core.console.wrapping import wrap, write_message
-from talos_stacks.core.masking import mask_json, unmasked
+from talos_stacks.core.secrets.masking import mask_json, unmasked
 from talos_stacks.core.trees import map_strings
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Self
 from talos_stacks.clients.http_clients import node_client
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.talos.api_transport import ApiTransport
-from talos_stacks.core.masking import masked_line
+from talos_stacks.core.secrets.masking import masked_line
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable, ClientPool

@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.objects import list_items
-from talos_stacks.core.masking import masked_line
+from talos_stacks.core.secrets.masking import masked_line
 
 Pod = Mapping[str, Any]
 

@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.clients.http_clients import async_client
 from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.clients.rejected_logins import describe_rejection
-from talos_stacks.core.masking import masked_line
+from talos_stacks.core.secrets.masking import masked_line
 
 API = "https://api.scaleway.com"
 TIMEOUT = 20.0  # seconds, for each request

@@ -7,7 +7,7 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 
 _POLL_INTERVAL = 2.0  # seconds
 _POLLS = 150

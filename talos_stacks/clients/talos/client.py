@@ -20,7 +20,6 @@ from talos_stacks.clients.talos.gen.lifecycle_grpc import LifecycleServiceStub
 from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceStub
 from talos_stacks.clients.talos.gen.storage_grpc import StorageServiceStub
 from talos_stacks.clients.talos.guard import Guard, changes_machine
-from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, Component
 from talos_stacks.clients.talos.models import (
     ApplyMode,
@@ -40,6 +39,7 @@ from talos_stacks.clients.talos.models import (
     Version,
     WipeMode,
 )
+from talos_stacks.core.concurrency import hedged
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.core.ports import TALOS_API_PORT
 

@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from grpclib.const import Status
 
 from talos_stacks.core.machine_identity import MANUAL
-from talos_stacks.core.masking import mask
-from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN, PEM_BLOCK, replace_encoded
+from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN, PEM_BLOCK, replace_encoded
+from talos_stacks.core.secrets.masking import mask
 
 Code = Status  # gRPC status codes
 

@@ -1,1 +1,1 @@
-"""How the commands start, stop and print: errors, help, line breaks, encodings and hints."""
+"""How the commands start, stop and print: errors, help, line breaks and hints."""

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from talos_stacks.core.environment import qualify_hints
 from talos_stacks.core.internal_variables import LAB_PREFIX
-from talos_stacks.core.organization import qualify_hints
 
 STACK_COMMANDS = (
     *("access", "destroy", "diff", "discover", "doctor", "etcd", "export", "kubeadm finish", "kubeadm import"),

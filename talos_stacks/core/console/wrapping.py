@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import IO
 
 from talos_stacks.core.console.hints import CLIENTS, DATA, address_hints
-from talos_stacks.core.masking import mask
+from talos_stacks.core.secrets.masking import mask
 
 _OWN_PROGRAM = r"(?:^ *|(?<=:) |  +)(?:(?:\w+=\S* )*(?:\S*/)?talos-stacks [a-z]|export \w+=)"
 _OTHER_PROGRAM = rf"^ +(?:{'|'.join(CLIENTS)}) "

@@ -6,8 +6,8 @@ import contextlib
 import grpc
 from pulumi.runtime.proto import engine_pb2, engine_pb2_grpc
 
-from talos_stacks.core.masking import mask
 from talos_stacks.core.progress import WARNING_PREFIX, is_ephemeral
+from talos_stacks.core.secrets.masking import mask
 from talos_stacks.engine.plain_hints import address_plain_hints
 
 

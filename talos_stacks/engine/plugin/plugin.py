@@ -30,11 +30,11 @@ from pulumi.provider.experimental.provider import (
 )
 
 from talos_stacks.core import tokens
+from talos_stacks.core.concurrency import Once
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, DEPLOYED_ROSTER, DESTROY
 from talos_stacks.core.machine_identity import Roster
-from talos_stacks.core.masking import add_credentials, add_secrets
-from talos_stacks.core.once import Once
+from talos_stacks.core.secrets.masking import add_credentials, add_secrets
 from talos_stacks.engine.invocation import UNKNOWN_COMMAND, invocations
 from talos_stacks.engine.plugin.log import EngineLog, stack_of
 from talos_stacks.engine.plugin.resources import resource_of

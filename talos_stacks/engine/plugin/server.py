@@ -8,7 +8,7 @@ import grpc
 from pulumi.provider.experimental.server import ProviderServicer
 
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.masking import mask
+from talos_stacks.core.secrets.masking import mask
 from talos_stacks.engine.plugin.log import EngineLog, address_hints_for
 from talos_stacks.engine.plugin.plugin import Plugin
 from talos_stacks.engine.plugin.process import engine_address, serve_plugin

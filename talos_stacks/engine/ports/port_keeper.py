@@ -24,7 +24,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import IO, Any, Self
 
-from talos_stacks.core.masking import add_secrets, mask
+from talos_stacks.core.secrets.masking import add_secrets, mask
 from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.plain_hints import address_plain_hints
 from talos_stacks.engine.ports.port_forwards import PortForwards, Purpose

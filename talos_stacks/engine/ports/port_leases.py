@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Self
 
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 from talos_stacks.core.ports import PortForward
 from talos_stacks.platforms.gateway import Gateway
 

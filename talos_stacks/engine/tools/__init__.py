@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.core.cache import user_cache
+from talos_stacks.core.environment import user_cache
 from talos_stacks.engine.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch
 from talos_stacks.engine.tools.build import BuildPlan, ToolError, build
 from talos_stacks.engine.tools.checksums import RECEIPT, record_checksums, require_agreement

@@ -20,9 +20,9 @@ from talos_stacks.clients.talos.errors import (
     ProxiedError,
     TalosError,
 )
-from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
+from talos_stacks.core.concurrency import hedged
 from talos_stacks.lifecycle.health import clocks, etcd_alarms, installation, kubelet, pulling, static_pods
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet

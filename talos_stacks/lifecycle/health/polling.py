@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
 from talos_stacks.core import progress
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 from talos_stacks.lifecycle.health.conditions import (
     API_RESPONDS,
     IN_MAINTENANCE,

@@ -15,9 +15,8 @@ from typing import NoReturn
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once, hedged
 from talos_stacks.lifecycle.health import etcd_alarms, kubelet
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.lifecycle.health.kubelet import Heartbeat, renewal_timeout

@@ -14,7 +14,7 @@ from talos_stacks.clients.kubernetes.events import last_warning
 from talos_stacks.clients.kubernetes.pods import Pod
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
-from talos_stacks.core.masking import masked_line
+from talos_stacks.core.secrets.masking import masked_line
 from talos_stacks.lifecycle.health.polling import (
     QUICK_PROBE,
     Report,

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.health import etcd, vip
 from talos_stacks.lifecycle.health.cluster import (
     wait_for_healthy_cluster,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core import progress
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.health.polling import all_of
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.health import HEAD_START, HealthProbe, HealthSurvey

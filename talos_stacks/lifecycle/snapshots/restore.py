@@ -16,7 +16,7 @@ from talos_stacks.clients.talos import Code, Credentials, CredentialsError, Talo
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
-from talos_stacks.core.polling import poll
+from talos_stacks.core.concurrency import poll
 from talos_stacks.lifecycle.health import etcd, quorum_loss
 from talos_stacks.lifecycle.health.cluster import wait_for_healthy_cluster
 from talos_stacks.lifecycle.health.conditions import (

@@ -17,8 +17,8 @@ from talos_stacks.clients.object_store import (
     upload_options,
     with_proxy_rules,
 )
+from talos_stacks.core.environment import is_pipeline
 from talos_stacks.core.files import PRIVATE, ignore_folder, replacing
-from talos_stacks.core.pipeline import is_pipeline
 from talos_stacks.project.git_ignore import keep_out_of_git
 
 if TYPE_CHECKING:

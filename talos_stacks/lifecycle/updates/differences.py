@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from enum import Flag, auto
 from functools import partial
 
-from talos_stacks.core.masking import known_secrets, mask
+from talos_stacks.core.secrets.masking import known_secrets, mask
 from talos_stacks.findings import Path
 from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machineconfig import Plan

@@ -31,8 +31,8 @@ from talos_stacks.clients.kubernetes.pods import (
     ready_seconds,
 )
 from talos_stacks.clients.talos.models import Container
-from talos_stacks.core.masking import masked_line
-from talos_stacks.core.once import Once
+from talos_stacks.core.concurrency import Once
+from talos_stacks.core.secrets.masking import masked_line
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.workload.baseline import (
     Baseline,

@@ -6,7 +6,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.firewall import readable_firewall
 from talos_stacks.machineconfig.cilium import CiliumSettings, Port

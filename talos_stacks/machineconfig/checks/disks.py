@@ -6,8 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
-from talos_stacks.core.trees import children
+from talos_stacks.core.trees import children, once_per_object
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.disk_settings import EPHEMERAL_LIMIT_HINT
 from talos_stacks.machineconfig.final_config import FinalConfig

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.final_config import FinalConfig

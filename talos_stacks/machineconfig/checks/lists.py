@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.file_syntax import CRI_PART
 from talos_stacks.machineconfig.checks.node_patches import HIDDEN

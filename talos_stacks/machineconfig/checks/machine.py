@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Set
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver

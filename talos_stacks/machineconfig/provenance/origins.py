@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import Path, format_config_path, leaves, locate_field, title_of, value_at
 from talos_stacks.machineconfig.provenance.trace import (

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from talos_stacks.core.sharing import once_per_object
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machineconfig.paths import MAIN, Path
 from talos_stacks.machinery.merge import is_same_item
 from talos_stacks.machinery.structure import AnyMap, ListOf, MapOf, Release, Struct, Type

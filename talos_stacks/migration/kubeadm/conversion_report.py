@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from talos_stacks.core.secret_patterns import assigns_secret, has_credential, has_secret_format
+from talos_stacks.core.secrets.formats import assigns_secret, has_credential, has_secret_format
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import NOTHING, Finding, Location, did_you_mean, show
 from talos_stacks.migration.yaml_writer import Commented

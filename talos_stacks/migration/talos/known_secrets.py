@@ -11,7 +11,7 @@ from functools import cached_property
 from itertools import accumulate, groupby
 from urllib.parse import unquote, unquote_plus
 
-from talos_stacks.core.masking import address_pattern
+from talos_stacks.core.secrets.masking import address_pattern
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.redaction import as_talos_writes
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.core.secret_patterns import is_sensitive_name, manifest_may_have_secret
+from talos_stacks.core.secrets.formats import is_sensitive_name, manifest_may_have_secret
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml, literal_block, properties_of
 from talos_stacks.machineconfig.kubernetes_secrets import ManifestValue, mappings_in, secrets_of, values_of
 from talos_stacks.machineconfig.placeholder import placeholder, substitute_in_manifest

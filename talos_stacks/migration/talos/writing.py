@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from talos_stacks.core.secret_patterns import manifest_may_have_secret, without_certificates
+from talos_stacks.core.secrets.formats import manifest_may_have_secret, without_certificates
 from talos_stacks.findings import Path, secret_placeholder
 from talos_stacks.machineconfig.embedded_yaml import has_only_yaml_characters
 from talos_stacks.machineconfig.paths import MAIN

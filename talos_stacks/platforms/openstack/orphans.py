@@ -12,8 +12,8 @@ from typing import Any
 from urllib.parse import urlencode
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.core.concurrency import poll
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.polling import poll
 from talos_stacks.platforms.clients import deployed_openstack_login, platform_client
 from talos_stacks.state import StateIndex, StateResource
 

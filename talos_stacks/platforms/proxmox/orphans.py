@@ -13,8 +13,8 @@ from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
+from talos_stacks.core.concurrency import poll
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.polling import poll
 from talos_stacks.machinery.values import get
 from talos_stacks.platforms.clients import deployed_proxmox_login, platform_client
 from talos_stacks.project import is_simulated

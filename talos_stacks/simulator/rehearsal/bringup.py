@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from shlex import quote
 
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.internal_variables import LAB_PREFIX
 from talos_stacks.engine.erasure.erasure_text import Descriptions

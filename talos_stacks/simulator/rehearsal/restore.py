@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle

@@ -12,7 +12,7 @@ from tests.clients.talos import machines
 
 @pytest.fixture(autouse=True)
 def every_response_is_late(monkeypatch):
-    monkeypatch.setattr("talos_stacks.clients.talos.hedging._LATE", 0)
+    monkeypatch.setattr("talos_stacks.core.concurrency._LATE", 0)
 
 
 def pool_for(cluster, call_timeout=10):

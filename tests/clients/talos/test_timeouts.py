@@ -53,7 +53,7 @@ async def test_timeout_on_open_connection_does_not_suggest_reboot(call, hint):
     [Client.etcd_status, Client.etcd_alarms, Client.forfeit_leadership, lambda own: own.etcd_members(local=True)],
 )
 async def test_call_to_stopped_etcd_fails_before_the_deadline(call, monkeypatch):
-    monkeypatch.setattr("talos_stacks.clients.talos.hedging._LATE", 0)
+    monkeypatch.setattr("talos_stacks.core.concurrency._LATE", 0)
     async with machines.cluster(1) as cluster, client(cluster, timeout=600) as machine:
         cluster.machines[0].services["etcd"] = ("Preparing", False)
         cluster.machines[0].before = hang("EtcdStatus", "EtcdAlarmList", "EtcdForfeitLeadership", "EtcdMemberList")
@@ -62,7 +62,7 @@ async def test_call_to_stopped_etcd_fails_before_the_deadline(call, monkeypatch)
 
 
 async def test_late_etcd_response_arrives_without_service_list_permission(monkeypatch):
-    monkeypatch.setattr("talos_stacks.clients.talos.hedging._LATE", 0)
+    monkeypatch.setattr("talos_stacks.core.concurrency._LATE", 0)
     denied = asyncio.Event()
 
     def before(call):

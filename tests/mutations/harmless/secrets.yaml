@@ -18,7 +18,7 @@ equivalent:
     'run_update always process.stdin': A piped process always has a standard input. The condition narrows its type.
   talos_stacks/machineconfig/redaction.py:
     '_redacted always below': Without a path to redact, the document is only copied.
-  talos_stacks/core/masking.py:
+  talos_stacks/core/secrets/masking.py:
     'spellings always self._spellings[0] != len(self.values)': The cache is only rebuilt more often.
 wording:
   talos_stacks/machineconfig/redaction.py:

@@ -4,7 +4,7 @@ import base64
 import json
 from pathlib import Path
 
-from talos_stacks.core.private_keys import redact_keys
+from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.simulator.journal import Journal, Reader
 
 KEY = "-----BEGIN ED25519 PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIJ0123456789abcdefghijklmnopqrstuvwxyzABCDEF\n-----END"

@@ -12,7 +12,7 @@ import httpx
 
 from talos_stacks.clients.http_clients import blocking_client
 from talos_stacks.clients.rejected_logins import describe_rejection
-from talos_stacks.core.masking import masked_line
+from talos_stacks.core.secrets.masking import masked_line
 
 _JOB_ACCOUNT = "github-actions[bot]"
 """The author of everything that a workflow writes with its own token. No user can have that name."""

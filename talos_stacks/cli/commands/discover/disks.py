@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, DiscoveredMachine
 from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.clients.talos.hardware import Disk
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.lifecycle.inspection.disks import select_disks
 from talos_stacks.machineconfig.templates.context import cel_terms
 from talos_stacks.topology.disks import Disk as Selector

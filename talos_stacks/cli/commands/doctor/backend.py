@@ -8,7 +8,7 @@ from talos_stacks.cli.deployed.backend import pulumi_executable, run_in_project,
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.hints import address_command
-from talos_stacks.core.organization import qualify
+from talos_stacks.core.environment import qualify
 from talos_stacks.engine.stack import PulumiStack, project_name
 from talos_stacks.engine.stack_errors import explain_other_organization
 from talos_stacks.engine.tools import PULUMI, find_tool

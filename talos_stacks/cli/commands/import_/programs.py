@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 
 _TIMEOUT_SECONDS = 120.0
 _MAX_ERROR_LINES = 60

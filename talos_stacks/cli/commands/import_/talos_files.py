@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypted
-from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN
+from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.paths import title_of

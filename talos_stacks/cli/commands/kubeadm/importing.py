@@ -14,7 +14,8 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.cli.project.texts import read_input
-from talos_stacks.core import limits, terminal_clock
+from talos_stacks.core import limits
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
 from talos_stacks.machinery.importing import SecretsImportError, describe_ca
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml

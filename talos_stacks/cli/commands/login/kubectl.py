@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 
 ACCESS_HINT = (
     "without Kubernetes, someone with the Pulumi state can issue a talosconfig with `talos-stacks access --role ROLE`"

@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.raise_contract.plan import RaisePlan
 from talos_stacks.cli.commands.update.report import diff_lines, section
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.hints import DATA, address_command
-from talos_stacks.core.secret_patterns import PRIVATE_KEY
+from talos_stacks.core.secrets.formats import PRIVATE_KEY
 from talos_stacks.findings import join_names, plural, show
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.contracts.patch_rewrite import condition

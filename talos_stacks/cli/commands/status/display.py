@@ -29,7 +29,7 @@ from talos_stacks.cli.output.terminal import (
 )
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.state import StateIndex

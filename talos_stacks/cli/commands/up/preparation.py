@@ -15,7 +15,7 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile, has_encrypted_values
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
 from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked

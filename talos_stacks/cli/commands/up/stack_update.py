@@ -34,7 +34,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.entrypoint import INTERRUPTED
-from talos_stacks.core.organization import qualify
+from talos_stacks.core.environment import qualify
 from talos_stacks.engine.flags import flag_values, without_flag
 from talos_stacks.engine.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.engine.ports.port_access import closing_ports_if_locked

@@ -23,7 +23,7 @@ from talos_stacks.cli.project.environment import (
     reads_running_installation,
     runs_in_virtualenv,
 )
-from talos_stacks.core import terminal_clock
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.project import PACKAGE
 from talos_stacks.project.install_packages import install

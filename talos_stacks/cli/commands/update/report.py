@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.update.managed_files import MERGE_FOLDER
 from talos_stacks.cli.commands.update.plan import UpdatePlan
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.hints import DATA
-from talos_stacks.core.secret_patterns import URL_CREDENTIALS
+from talos_stacks.core.secrets.formats import URL_CREDENTIALS
 from talos_stacks.findings import plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from talos_stacks.core.masking import mask
-from talos_stacks.core.private_keys import redact_keys
 from talos_stacks.core.progress import WARNING_PREFIX, EventKind, ProgressEvent
+from talos_stacks.core.secrets.formats import redact_keys
+from talos_stacks.core.secrets.masking import mask
 
 Event: TypeAlias = Mapping[str, Any]
 _ERROR_PREFIX = "error: "

@@ -13,7 +13,7 @@ from talos_stacks.cli.output.progress.rows import Row, name_width
 from talos_stacks.cli.output.terminal import printable, supports_color
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.core.console.wrapping import terminal_size, wrap
-from talos_stacks.core.masking import mask
+from talos_stacks.core.secrets.masking import mask
 
 _INDENT = "    "
 _MIN_WIDTH = 16

@@ -15,8 +15,8 @@ from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row, name_width
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.core.console.wrapping import wrap
-from talos_stacks.core.private_keys import redact_keys
 from talos_stacks.core.progress import WARNING_PREFIX
+from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan
 
 if TYPE_CHECKING:

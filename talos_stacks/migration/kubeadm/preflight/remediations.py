@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN
+from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
 from talos_stacks.migration.kubeadm.cluster import convert_endpoint
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cilium import ENVOY, agents

@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from typing import IO, Any, cast
 from urllib.parse import quote, quote_plus
 
-from talos_stacks.core.secret_patterns import BOOTSTRAP_TOKEN, CREDENTIAL_WORD
+from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN, CREDENTIAL_WORD
 from talos_stacks.core.trees import walk
 
 MASK = "[secret]"

@@ -1,14 +1,27 @@
-"""The Pulumi organization that a command selects with ``--stack ORGANIZATION/NAME``.
+"""What a process learns from its environment: the user's cache folder, a CI job, and the Pulumi organization.
 
 Commands know a stack by its short name, as the program and the stack file do. The organization is added at the edges:
 in the arguments of Pulumi, and in the commands that messages suggest.
 """
 
+import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Self
+
+
+def user_cache() -> Path:
+    """Return the folder, which need not exist."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "talos-stacks"
+
+
+def is_pipeline() -> bool:
+    """Return whether the variable ``CI`` is on. GitHub Actions and GitLab set it in every job."""
+    return os.environ.get("CI", "").lower() not in ("", "0", "false")
+
 
 _QUALIFIED_NAME = re.compile(r"(?P<organization>\w[\w-]*)/(?:(?P<project>\w[\w.-]*)/)?(?P<stack>\w[\w.-]*)")
 _SUGGESTED_STACK = re.compile(r"(--stack |pulumi stack (?:init|rm) )(?!NAME\b)(?=\w[\w.-]*(?![\w./-]))")

@@ -1,0 +1,73 @@
+"""Ways to await a query: repeatedly, once for all callers, or with a second query if the answer is late."""
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Generic, TypeVar
+
+T = TypeVar("T")
+
+
+async def poll(
+    query: Callable[[], Awaitable[T]],
+    *,
+    until: Callable[[T], object],
+    interval: float,
+    timeout: float = math.inf,
+    attempts: float = math.inf,
+) -> T:
+    """Return the first result that ``until`` accepts, or the last one after the timeout or the attempts.
+
+    The query runs at least once and is never cancelled, so the caller can say what was last seen. Its errors end the
+    polling. Times are in seconds, on the event loop's clock.
+    """
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + timeout
+    while True:
+        result = await query()
+        attempts -= 1
+        if until(result) or attempts <= 0 or clock() >= deadline:
+            return result
+        await asyncio.sleep(interval)
+
+
+class Once(Generic[T]):
+    """An async function that starts on the first call. Every caller gets the same result or exception.
+
+    Canceling a caller does not cancel the function, because others may be waiting for it.
+    """
+
+    def __init__(self, function: Callable[[], Coroutine[Any, Any, T]]) -> None:
+        self._function = function
+        self._task: asyncio.Task[T] | None = None
+
+    async def __call__(self) -> T:
+        """Start the function if this is the first call, and wait for its result."""
+        if self._task is None:
+            self._task = asyncio.create_task(self._function())
+        return await asyncio.shield(self._task)
+
+
+_LATE = 0.5  # seconds
+
+
+async def hedged(call: Awaitable[T], fallback: Callable[[], Awaitable[T | None]]) -> T:
+    """Await ``call``, and run ``fallback`` beside it if it is late.
+
+    If the fallback finishes first, its result or exception is the outcome. If it returns None, the call is awaited.
+    """
+    answer = asyncio.ensure_future(call)
+    tasks: list[asyncio.Future[Any]] = [answer]
+    try:
+        await asyncio.wait(tasks, timeout=_LATE)
+        if not answer.done():
+            second = asyncio.ensure_future(fallback())
+            tasks.append(second)
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            if not answer.done() and (result := second.result()) is not None:
+                return result
+        return await answer
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
