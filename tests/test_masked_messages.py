@@ -14,10 +14,10 @@ from talos_stacks.cli.commands.import_.common import import_machines
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.rendered import run_renderer
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.clients.redfish import Redfish, RedfishError
 from talos_stacks.core.cel import Expression, ExpressionError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.masking import MASK, add_secrets
 from talos_stacks.engine.ports import port_keeper
 from talos_stacks.engine.ports.port_forwards import PortForwardError, Purpose, print_notice

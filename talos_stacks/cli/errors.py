@@ -1,11 +1,8 @@
-"""The error that commands report to the user."""
+"""The message that a command shows for an error."""
 
 from talos_stacks.core.console.entrypoint import describe_internal_error
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import FindingsError
-
-
-class CliError(Exception):
-    """An error that the user can fix. Only its message is shown: one sentence, or one line per problem."""
 
 
 def describe_error(error: Exception) -> str:

@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from talos_stacks.cli.command_table import SUMMARIES, manual_section
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.environment import StackName
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import project_name
 from talos_stacks.project import (
     default_stack,

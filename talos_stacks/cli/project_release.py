@@ -2,9 +2,9 @@
 
 import argparse
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import project_folder
 from talos_stacks.cli.output.terminal import warn
+from talos_stacks.core.errors import CliError
 from talos_stacks.project.manual import restore_manual
 from talos_stacks.project.release import describe_newer_project
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 import pytest
 
 from talos_stacks.cli.commands.recover.running_cluster import read_secrets
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots import settings

@@ -10,9 +10,9 @@ from talos_stacks.cli.commands.update.changes import FileChange
 from talos_stacks.cli.commands.update.environment import EnvironmentAction
 from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.plan import UpdatePlan
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.core.errors import CliError
 from tests.cli.answers import assert_declined
 from tests.cli.raise_contract.support import make_project, stack_text
 from tests.cli.updates import Keyboard

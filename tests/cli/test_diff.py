@@ -6,8 +6,8 @@ import pytest
 
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfig
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs

@@ -5,8 +5,8 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.simulator.machine.etcd_client import EtcdError, to_base64

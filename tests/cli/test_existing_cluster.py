@@ -8,8 +8,8 @@ import yaml
 
 from talos_stacks.cli.commands.up import preparation
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from tests.e2e.support.small import small_cluster
 

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import LAB_PREFIX
 from tests.documents import document
 

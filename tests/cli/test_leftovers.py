@@ -7,11 +7,11 @@ from unittest.mock import Mock, create_autospec
 import pytest
 
 from talos_stacks.cli.commands import destroy
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import kubernetes
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.state.host_outage import HostOutage
 from tests.checkout import ROOT
 

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.login.talosconfig import default_path, merge_context
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 
 VALUES = {"endpoints": ["192.0.2.1"], "key": "bmV3"}
 EXISTING = """context: omni

@@ -7,8 +7,8 @@ import pytest
 
 from talos_stacks.cli.commands.etcd import snapshot
 from talos_stacks.cli.deployed import state
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.project import release
 from talos_stacks.state.release import WRITTEN_BY
 from tests.checkout import VERSION

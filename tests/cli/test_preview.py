@@ -17,9 +17,9 @@ from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.cli.commands.preview.text import lines, sections
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.cli.commands.recover import running_cluster
 from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 
 CONFIG = "version: v1alpha1\nmachine: {{type: worker, network: {{hostname: {}}}}}\ncluster: {{clusterName: {}}}\n"

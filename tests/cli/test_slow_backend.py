@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 
 
 def test_timeout_names_the_command_and_the_fix(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,8 +15,8 @@ import pytest_asyncio
 from talos_stacks.cli.commands.status import talos_support
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import state
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.machinery.releases.compatibility import CommunitySupport

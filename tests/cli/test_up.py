@@ -13,10 +13,10 @@ from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.deployed.pulumi import prepare_update
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.processes import current_user

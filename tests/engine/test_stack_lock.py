@@ -11,7 +11,7 @@ from obstore.store import LocalStore
 from talos_stacks.cli.commands.up.preparation import prepare
 from talos_stacks.cli.deployed import pulumi as commands
 from talos_stacks.cli.deployed.outages import CommandLock
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine import command as wrapper
 from talos_stacks.engine import state_store
 from talos_stacks.engine.lock_holders import current_holders

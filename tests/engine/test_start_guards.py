@@ -7,9 +7,9 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.deployed import pulumi
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine import command, stack
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.engine.start_guards import is_preview

@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Mapping
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from tests.real.cluster import Cluster
 from tests.real.expectations import FAILURES, StepError, StepSkippedError
 from tests.real.project import Project

@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.revisions import tree
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
 from tools import ROOT
 from tools.bench import render_report

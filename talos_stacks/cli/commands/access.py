@@ -13,7 +13,6 @@ from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -23,6 +22,7 @@ from talos_stacks.cli.options import (
     add_stack_option,
 )
 from talos_stacks.cli.output.terminal import print_progress, print_unmasked
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.clients import ROLES, ClientIdentity, issue_identity
 from talos_stacks.project.git_ignore import keep_out_of_git

@@ -19,7 +19,6 @@ from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.resource_kinds import describe_kind
@@ -29,6 +28,7 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.engine.destroy import checks

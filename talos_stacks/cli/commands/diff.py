@@ -18,7 +18,6 @@ from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import keep_ports_open
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -33,6 +32,7 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_progres
 from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.console.hints import address_hints
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes

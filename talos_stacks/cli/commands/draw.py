@@ -4,11 +4,11 @@ import argparse
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
 from talos_stacks.cli.output.diagram import Diagram, build_diagram
 from talos_stacks.cli.output.terminal import print_json, print_result, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.topology import TopologyError, load
 
 DOCUMENT = Path("docs", "topologies.md")

@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
 from talos_stacks.cli.output.terminal import colorize, print_json, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.formats import has_secret_object
 from talos_stacks.core.trees import map_strings, walk
 from talos_stacks.machineconfig.final_config import SampledPaths

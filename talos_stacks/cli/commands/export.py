@@ -10,11 +10,11 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core.environment import qualify
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import compare

@@ -12,7 +12,6 @@ from typing import Any
 from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     Parsers,
     add_command,
@@ -25,6 +24,7 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch

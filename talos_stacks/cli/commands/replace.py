@@ -10,12 +10,12 @@ from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.deployed.replacements import ReplacementMarker, urns_to_replace
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import WITHOUT_ETCD
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState

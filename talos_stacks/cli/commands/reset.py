@@ -7,7 +7,6 @@ from talos_stacks.cli.deployed.kubeadm_machines import forget_workloads, revert_
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
 from talos_stacks.cli.deployed.snapshots import back_up_before
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -18,6 +17,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import warn
 from talos_stacks.lifecycle.node.direct_route import without_direct_route

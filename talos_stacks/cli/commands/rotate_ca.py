@@ -11,12 +11,12 @@ from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.labs import pulumi_config_file, resume_command
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster

@@ -6,10 +6,10 @@ from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.node.wipe import Wipe, WipePlan, plan_wipe, wipe

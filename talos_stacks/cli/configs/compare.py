@@ -2,7 +2,7 @@
 
 from talos_stacks.cli.configs.difference import NodeDifference
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.machineconfig.diff import (
     Change,
     ComparableConfig,

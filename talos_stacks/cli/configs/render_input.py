@@ -8,7 +8,7 @@ from typing import Any
 
 from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS
 from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, parse_secrets
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.machineconfig.diff import ComparableConfig, parse_documents, with_secret_paths
 from talos_stacks.machineconfig.paths import Documents, all_paths, format_config_path
 from talos_stacks.machineconfig.redaction import DocumentPath, marked_paths

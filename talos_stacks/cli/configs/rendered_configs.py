@@ -7,8 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.masking import add_secrets
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError

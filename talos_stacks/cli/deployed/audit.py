@@ -5,7 +5,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 
 
 def log_path() -> Path:

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.cli.deployed import labs
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.environment import qualify
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_errors
 from talos_stacks.engine.passphrase import (
     PASSPHRASE,

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.findings import did_you_mean
 

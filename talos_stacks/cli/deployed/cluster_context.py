@@ -11,12 +11,11 @@ from typing import Any, TypeVar
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.node_ports import keep_ports_open
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.core.errors import OperationError
+from talos_stacks.core.errors import CliError, OperationError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.identity import find_proven, find_wrong_machines

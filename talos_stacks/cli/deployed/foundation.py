@@ -4,9 +4,8 @@ from collections.abc import Iterator
 
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.state import protected_urns
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core import tokens
-from talos_stacks.core.errors import OperationError
+from talos_stacks.core.errors import CliError, OperationError
 from talos_stacks.state import StateIndex, reveal
 from talos_stacks.state.erasures import describe_foundation_data, has_storage, is_foundation_data
 

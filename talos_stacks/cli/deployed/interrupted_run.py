@@ -6,7 +6,7 @@ A command's own plan needs the recovered state, so the recovery has a question o
 from collections.abc import Callable
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.state import StateResource

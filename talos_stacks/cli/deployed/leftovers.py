@@ -6,10 +6,10 @@ from contextlib import suppress
 from typing import Any
 
 from talos_stacks.cli.deployed import backend, state
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import CredentialsError, address_map, kubernetes
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.state.deployed import DeployedState
 

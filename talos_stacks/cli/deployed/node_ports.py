@@ -5,11 +5,11 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.topology import Topology

@@ -11,9 +11,9 @@ from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topol
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.engine import locks
 from talos_stacks.engine.lock_holders import require_unlocked

@@ -8,10 +8,10 @@ from typing import Any
 from talos_stacks.cli.deployed.backend import as_cli_error as as_cli_error
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.environment import qualify
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine import migrations
 from talos_stacks.engine.command import NODE_COMMANDS
 from talos_stacks.engine.flags import flag_names

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code, CredentialsError, ProxiedError
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.yaml.load import load

@@ -2,7 +2,7 @@
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.deployed.running_configs import fetch_configs
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.snapshots.precaution import Precaution
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
 from talos_stacks.machinery import parse_configuration

@@ -5,8 +5,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.state.program_topology import has_stored_topology, stored_topology

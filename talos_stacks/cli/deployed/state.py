@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state

@@ -5,9 +5,9 @@ import contextlib
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.program_topology import with_program_topology
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health.polling import Report
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.routes import use_routes

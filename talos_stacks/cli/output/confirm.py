@@ -3,9 +3,9 @@
 import argparse
 import sys
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 
 
 def add_yes_option(parser: argparse.ArgumentParser) -> None:

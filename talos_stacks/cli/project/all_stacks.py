@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import combinations
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.layers import (

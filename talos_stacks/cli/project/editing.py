@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import replace_file
 from talos_stacks.findings import Path
 from talos_stacks.project.shared_files import read_shared_file

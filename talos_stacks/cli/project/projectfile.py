@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core import limits
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Location
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 
 SUBMODULE_MODE = "160000"
 SYMLINK_MODE = "120000"

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, Self
 
 from talos_stacks import findings
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.project import PROJECT

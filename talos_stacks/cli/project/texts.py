@@ -3,9 +3,9 @@
 import sys
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core import limits
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 
 
 def read_text_file(path: Path) -> str:

@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine import locks
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.composer import describe_lookalike, find_foreign_text, separator_hint

@@ -5,7 +5,7 @@ from collections.abc import Container, Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import revisions
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.machineconfig.built_in import changed_since
 from talos_stacks.project import PACKAGE

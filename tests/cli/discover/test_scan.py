@@ -9,9 +9,9 @@ import pytest
 from talos_stacks.cli.commands.doctor import bare_metal
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed import state
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Client
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.inspection.fit import check_fit
 from talos_stacks.simulator import stackfile

@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from talos_stacks.cli.commands.recover import rebuild
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.ports import port_access, port_forwards

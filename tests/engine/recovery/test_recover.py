@@ -12,8 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.deployed import backend, pulumi
-from talos_stacks.cli.errors import CliError
-from talos_stacks.core.errors import OperationError
+from talos_stacks.core.errors import CliError, OperationError
 from talos_stacks.engine import lock_holders, state_store, statefiles
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.processes import User, current_user

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Self
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans.plan_origin import digest_state
 from talos_stacks.state import StateIndex
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.approval.plan_id import PlanId, has_current_states
 from talos_stacks.cli.commands.comment.host import GitHostClient, require_variable
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.core.errors import CliError
 
 _PLANNING_EVENTS = ("push", "workflow_dispatch")
 """Any other event, such as a pull request, can run a changed copy of the workflow."""

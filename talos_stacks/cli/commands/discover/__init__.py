@@ -21,7 +21,6 @@ from talos_stacks.cli.commands.discover.scan import Scan, scan
 from talos_stacks.cli.commands.discover.targets import parse_targets
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
 from talos_stacks.cli.deployed import labs, running_configs, state
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -36,6 +35,7 @@ from talos_stacks.cli.output.terminal import print_markup, print_progress, print
 from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.findings import join_names
 from talos_stacks.project.inventory import file_name

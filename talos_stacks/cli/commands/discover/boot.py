@@ -5,9 +5,9 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from talos_stacks.cli.deployed import bmcs
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.platforms.bare_metal.servers import GUIDE, check_redfish_extra
 from talos_stacks.topology import Topology, TopologyError

@@ -5,8 +5,8 @@ from typing import Any
 
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
 from talos_stacks.cli.commands.discover.nodes import nodes_by_address
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint, fingerprints, how_to_record
 from talos_stacks.project.inventory import InventoryError, Record, file_name, read_records
 

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 from talos_stacks.cli.commands.discover.display import plain
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, TalosError
 from talos_stacks.clients.talos.hardware import read_addresses, read_hardware, read_routes
 from talos_stacks.clients.talos.system import read_system
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import plural

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network, ip_interface
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 
 MAX_SUBNET_SIZE = 4096
 

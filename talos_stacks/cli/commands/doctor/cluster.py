@@ -9,10 +9,10 @@ from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import find_open_records
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import find_in_any_namespace
 from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node

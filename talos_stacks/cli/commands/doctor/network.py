@@ -10,8 +10,8 @@ from ipaddress import IPv4Address, ip_network
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.deployed import running_configs, state
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.image_factory import FactoryError, read_date
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import GUIDE, is_macos, with_local_network_hint
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.tools import PULUMI, find_tool

@@ -10,10 +10,10 @@ from typing import BinaryIO
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.destroy.kept_secrets import read_kept_secrets
 from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile

@@ -5,9 +5,9 @@ import argparse
 from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_alarms import NOSPACE
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport

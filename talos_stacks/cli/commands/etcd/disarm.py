@@ -3,11 +3,11 @@
 import argparse
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, NOSPACE
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport

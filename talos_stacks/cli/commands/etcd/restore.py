@@ -13,12 +13,12 @@ from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks
 from talos_stacks.cli.deployed.snapshots import own_keys
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState

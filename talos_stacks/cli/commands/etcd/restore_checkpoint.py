@@ -10,8 +10,8 @@ from pathlib import Path
 
 from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import warn
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.revision import revisions_after, revisions_after_any_restore

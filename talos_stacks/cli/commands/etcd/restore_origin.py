@@ -5,7 +5,7 @@ import base64
 from collections.abc import Sequence
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import content
 from talos_stacks.lifecycle.snapshots.content import ClusterIdentity, Member, fingerprints

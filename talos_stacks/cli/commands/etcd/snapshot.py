@@ -7,7 +7,6 @@ from pathlib import Path
 from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
 from talos_stacks.cli.deployed.snapshots import snapshot_target
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -18,6 +17,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.lifecycle.snapshots.storage import (

@@ -9,11 +9,11 @@ from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_opti
 from talos_stacks.cli.commands.import_.encrypted import documents_in
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import run_async
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_talosconfig_option
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials, address_map
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration

@@ -12,8 +12,8 @@ from typing import Any
 
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.source_secrets import Secret
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core import limits
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 
 _TIMEOUT_SECONDS = 120.0
 _MAX_ERROR_LINES = 60

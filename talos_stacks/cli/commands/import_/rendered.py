@@ -13,8 +13,8 @@ from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypt
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets
 from talos_stacks.cli.commands.import_.talos_files import files_in, kind_of_file
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.core.errors import CliError
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from fnmatch import fnmatchcase
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import map_strings
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.machinery.releases.versions import ImageRef, release_of

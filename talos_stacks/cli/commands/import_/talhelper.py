@@ -27,9 +27,9 @@ from talos_stacks.cli.commands.import_.source_secrets import (
 )
 from talos_stacks.cli.commands.import_.talos_files import unused_files
 from talos_stacks.cli.commands.import_.variables import names_in, parse_variables, substitute
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery.values import get

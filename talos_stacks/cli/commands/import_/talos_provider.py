@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from talos_stacks.cli.commands.import_.attributes import Attributes, address_of, first_ipv4, instances_of
 from talos_stacks.cli.commands.import_.encrypted import documents_in
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import walk
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.migration.shapes import Required, Shape, list_of, record

@@ -17,9 +17,9 @@ from talos_stacks.cli.commands.import_.talos_files import (
     unread_patches,
     unused_files,
 )
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.migration.talos import machines_in
 from talos_stacks.migration.talos.files import settings_of

@@ -12,9 +12,9 @@ from talos_stacks.cli.commands.import_.attributes import MissingAttributeError, 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
 from talos_stacks.cli.commands.import_.rendered import with_declared
 from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_input
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import values_under
 from talos_stacks.findings import format_path
 from talos_stacks.machinery.yaml.composer import describe_lookalike, find_foreign_text

@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.import_.encrypted import documents_in, read_sourc
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.rendered import nodes_in, parse_yaml_map
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 
 _PATCH_NAME = re.compile(r"\.ya?ml")
 _SYNTAX = re.compile(

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.import_.encrypted import SourceFile, read_source, resolve_source
 from talos_stacks.cli.commands.import_.source_secrets import Secret, is_setting
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 
 _ACTION = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _TEMPLATE_COMMENT = re.compile(r"\{\{-? ?/\*.*?\*/ ?-?\}\}", re.DOTALL)

@@ -13,8 +13,8 @@ from talos_stacks.cli.commands.kubeadm.secrets_encryption import (
     rewrite_secrets,
 )
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.members import EtcdCluster

@@ -12,7 +12,6 @@ from talos_stacks.cli.commands.kubeadm.key_copies import find_key_copies
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -22,6 +21,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS

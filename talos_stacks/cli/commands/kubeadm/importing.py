@@ -9,13 +9,13 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.core import limits
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
 from talos_stacks.machinery.importing import SecretsImportError, describe_ca
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml

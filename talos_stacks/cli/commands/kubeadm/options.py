@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core.environment import StackName
+from talos_stacks.core.errors import CliError
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS

@@ -9,11 +9,11 @@ from typing import Any
 from talos_stacks.cli.commands.kubeadm.collect import collect_from_cluster
 from talos_stacks.cli.commands.kubeadm.options import add_shared_options, finding_json, read_objects
 from talos_stacks.cli.commands.kubeadm.reading import STDIN
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_output_option
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.cli.project.write_files import write_all
+from talos_stacks.core.errors import CliError
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Severity
 from talos_stacks.migration.kubeadm.preflight import (

@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.texts import read_input, read_text_file
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.yaml.load import load

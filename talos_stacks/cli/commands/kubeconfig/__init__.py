@@ -11,10 +11,10 @@ from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result, print_unmasked
 from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.errors import CliError
 
 _STDOUT = "-"
 _ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from talos_stacks.cli.commands.login.kubectl import ACCESS_HINT, Kubectl, RequestDeniedError
-from talos_stacks.cli.errors import CliError
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.clients import certificate_expiry

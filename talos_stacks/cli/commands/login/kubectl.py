@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 
 ACCESS_HINT = (
     "without Kubernetes, someone with the Pulumi state can issue a talosconfig with `talos-stacks access --role ROLE`"

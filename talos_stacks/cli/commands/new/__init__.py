@@ -20,7 +20,6 @@ from talos_stacks.cli.commands.new.questions import (
     prompt,
     questions,
 )
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.environment import link_environment
@@ -28,6 +27,7 @@ from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import is_project

@@ -12,8 +12,8 @@ from talos_stacks.cli.commands.discover.scan import scan
 from talos_stacks.cli.commands.discover.targets import parse_targets
 from talos_stacks.cli.commands.discover.write import patched_roles
 from talos_stacks.cli.commands.new.questions import FOUND, FOUND_GATEWAYS, FOUND_SUBNETS
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.findings import join_names
 

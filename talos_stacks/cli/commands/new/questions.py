@@ -6,9 +6,9 @@ from functools import partial
 from ipaddress import IPv4Address, IPv4Network, ip_network
 from typing import Any, TypeAlias
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.port_forwards import SPAN

@@ -7,7 +7,6 @@ from talos_stacks.cli.commands.preview import json_format, markdown, text
 from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
 from talos_stacks.cli.commands.preview.changes import preview_stack
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -19,6 +18,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_json, print_markup, print_result, print_verbatim
 from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.errors import CliError
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Show what the next `up` will do, in the order of its rollout, without changing a node. This needs the

@@ -11,9 +11,9 @@ from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.erasure.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file

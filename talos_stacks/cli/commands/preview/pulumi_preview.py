@@ -5,9 +5,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine import preview, update_preview
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.preview import PreviewStep as PreviewStep

@@ -9,8 +9,8 @@ from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
 from talos_stacks.cli.commands.preview.rollout import removed_nodes, step_kinds
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
 from talos_stacks.lifecycle.updates.found_work import with_found_work

@@ -5,10 +5,10 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.recover.cordons import uncordon
 from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack_ref
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.core.environment import qualify
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import PulumiStack

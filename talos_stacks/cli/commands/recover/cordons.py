@@ -3,9 +3,9 @@
 import argparse
 from contextlib import ExitStack
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.core.environment import StackName, use_organization
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState

@@ -12,12 +12,12 @@ from talos_stacks.cli.deployed.cluster_context import desired_machines, load_top
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.deployed.running_configs import read_talosconfig
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access

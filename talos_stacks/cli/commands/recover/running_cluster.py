@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.running_configs import RunningConfig, fetch_configs
-from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Credentials, decode
 from talos_stacks.clients.talos.errors import WrongMachineError
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, label

@@ -2,9 +2,9 @@
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.pulumi import as_cli_error
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.provider_credentials.credentials import store_credentials
 from talos_stacks.engine.recovery.pending_operations import has_orphans

@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 from talos_stacks.cli.commands.status.exports import exporting
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -20,6 +19,7 @@ from talos_stacks.cli.options import (
     selected_stack,
     selected_stack_ref,
 )
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.project import stack_names
 

@@ -18,18 +18,12 @@ from talos_stacks.cli.deployed import backend, running_configs, state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.table import format_cell, format_table
-from talos_stacks.cli.output.terminal import (
-    colorize,
-    print_json,
-    print_markup,
-    print_result,
-    supports_color,
-)
+from talos_stacks.cli.output.terminal import colorize, print_json, print_markup, print_result, supports_color
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.state import StateIndex

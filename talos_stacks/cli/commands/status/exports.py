@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import ask_for_passphrase
 
 _AT_ONCE = min(16, 2 * (os.cpu_count() or 1) + 1)

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import cache, partial
 from pathlib import Path
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import revisions
+from talos_stacks.core.errors import CliError
 from talos_stacks.project.shared_files import SUFFIXES
 
 _INPUT = re.compile(r"patches(/.*)?|Pulumi\.[^/]+\.yaml", re.DOTALL)

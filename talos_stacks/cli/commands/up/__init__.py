@@ -13,7 +13,6 @@ from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
@@ -26,6 +25,7 @@ from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.flags import flag_names, flag_values, without_flag
 from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE, require_fresh
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file

@@ -19,7 +19,6 @@ from talos_stacks.cli.commands.up.planning import (
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, deadline_environment, start_deadline
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import reject_with_all, resolve_project
 from talos_stacks.cli.output.erasures import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.html_report import format_seconds
@@ -30,6 +29,7 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command, address_hints, hints_for
 from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file
 from talos_stacks.findings import join_names

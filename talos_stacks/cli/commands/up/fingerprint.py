@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Self
 
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans.file_digests import digest_each_file
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex, StateResource

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.program_topology import with_program_topology
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import did_you_mean
 from talos_stacks.state.vm_migrations import MIGRATE
 from talos_stacks.topology.platforms import PLATFORMS

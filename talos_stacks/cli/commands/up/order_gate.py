@@ -10,11 +10,11 @@ from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.readiness import Readiness, assess, assess_with_preview
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.stack_order import ProjectStack, StackOrder
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.deadline import Deadline
 

@@ -25,10 +25,10 @@ from talos_stacks.cli.deployed.pulumi import (
 )
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import (
     CONFIRMED_DRIFT,
     CONFIRMED_ERASURES,

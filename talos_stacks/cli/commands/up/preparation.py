@@ -8,7 +8,6 @@ from talos_stacks.cli.deployed import backend, labs
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.all_stacks import valid_topologies
 from talos_stacks.cli.project.stack import StackRef
@@ -16,6 +15,7 @@ from talos_stacks.cli.project.stackfile import StackFile, has_encrypted_values
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
 from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked

@@ -30,11 +30,11 @@ from talos_stacks.cli.deployed.pulumi import as_cli_error, prepare_update, pulum
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.deployed.update import new_log, run_update
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.environment import qualify
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.flags import flag_values, without_flag
 from talos_stacks.engine.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.engine.ports.port_access import closing_ports_if_locked

@@ -4,9 +4,9 @@ import os
 import time
 
 from talos_stacks.cli.deployed.update import UpdateResult
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.progress.engine_output import is_time_limit
 from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import DEADLINE
 from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
 

@@ -14,12 +14,12 @@ from talos_stacks.cli.commands.update.environment import EnvironmentAction, prep
 from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes
 from talos_stacks.cli.commands.update.plan import UpdatePlan, plan_update
 from talos_stacks.cli.commands.update.report import report_lines, section
-from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.environment import read_installation
 from talos_stacks.cli.project.workflows import unguarded_workflows
+from talos_stacks.core.errors import CliError
 from talos_stacks.project.files import read_file
 from talos_stacks.project.install_packages import HASHES
 
