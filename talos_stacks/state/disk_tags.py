@@ -4,8 +4,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.state.inputs import DISK_TAG
-
+DISK_TAG = "disk."
+"""Starts each tag that records a disk of a VM whose disks bypass the provider."""
 _TAG = re.compile(
     re.escape(DISK_TAG) + r"(?P<interface>[a-z]+\d+)\.(?P<size>\d+)\.(?P<digest>[0-9a-f]{4})(?:\.(?P<serial>.+))?"
 )

@@ -8,8 +8,6 @@ from talos_stacks.state.vm_migrations import VmMigration
 
 _DISK_SIZE = "size"
 """The input for a disk's size. A disk grows without a reboot."""
-DISK_TAG = "disk."
-"""Starts each tag that records a disk of a VM whose disks bypass the provider."""
 DISK_REVISION = "disks."
 """Starts the tag that counts the changes of a VM's disks which bypass the provider, and need a restart."""
 DEFAULTS = "__defaults"
