@@ -9,8 +9,8 @@ import pulumi
 
 from talos_stacks.clients.rejected_logins import forget_rejections
 from talos_stacks.core import tokens
-from talos_stacks.state.begun_update import FINISHED
 from talos_stacks.state.report import ProgramReport, send
+from talos_stacks.state.update_records import FINISHED
 from talos_stacks.topology import Topology
 
 from .bring_up import BringUp

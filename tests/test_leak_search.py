@@ -13,7 +13,7 @@ import pytest
 
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.state.begun_update import BegunUpdate, Targets
+from talos_stacks.state.update_records import BegunUpdate, Targets
 from tests.leak_search import ANY_PRIVATE_KEY, UNKNOWN_KEY, fragments, leaks
 
 SECRET = 'canary <"0f3c???9a7b>>> \\ä/%41'

@@ -9,8 +9,8 @@ from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers, is_waived
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
-from talos_stacks.state.change_record import ChangeRecord
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.update_records import ChangeRecord
 
 from . import (
     added_links,

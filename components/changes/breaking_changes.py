@@ -13,8 +13,8 @@ from talos_stacks.machineconfig.immutable_fields import (
     changed_bootstrap_fields,
     is_rotated,
 )
-from talos_stacks.state.change_record import ChangeRecord
 from talos_stacks.state.deployed import AppliedConfig
+from talos_stacks.state.update_records import ChangeRecord
 
 from .change import StackChange
 

@@ -3,7 +3,7 @@
 import pulumi
 
 from talos_stacks.core import tokens
-from talos_stacks.state.resource_outputs import decode_resources, has_stack_outputs
+from talos_stacks.state.resource import decode_resources, has_stack_outputs
 
 from ..runtime.own_stack import read_resource_outputs, read_stack_outputs
 from ..state.saved_plan import is_allowed_by_plan

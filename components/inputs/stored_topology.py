@@ -5,7 +5,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.state.program_topology import TOPOLOGY
+from talos_stacks.state.own_program import TOPOLOGY
 
 from .plan import RenderedStack, default_config, read_config_object, with_shared_settings
 

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.host_outage import HostOutage
-from talos_stacks.state.report.machines import MachineChange
+from talos_stacks.state.machine_changes import MachineChange
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 

@@ -8,7 +8,7 @@ from talos_stacks.machineconfig.disk_settings import VolumeSettings, volume_sett
 from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.volumes import current_volumes
+from talos_stacks.state.scaleway import current_volumes
 from talos_stacks.topology import Topology
 
 from .base import OutputsLookup, PlatformModule, ResizableDisk

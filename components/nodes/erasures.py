@@ -13,7 +13,7 @@ from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import is_partial_update, option_values
 from talos_stacks.state import Resource, StateIndex, StateResource, urn_type
 from talos_stacks.state.erasures import describe_unconfirmed, has_storage, may_erase, storage_key
-from talos_stacks.state.volumes import successor_name
+from talos_stacks.state.scaleway import successor_name
 
 from .replacements import with_sources
 

@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.disk_settings import volume_settings
 from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.erasures import has_storage
-from talos_stacks.state.volumes import current_volumes, is_attached, platform_name
+from talos_stacks.state.scaleway import current_volumes, is_attached, platform_name
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.introspection import fields_of
 from talos_stacks.topology.platforms import PLATFORMS

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pulumi
 
 from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
-from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.topology import Topology
 
 from .base import PlatformModule, ResizableDisk

@@ -14,7 +14,7 @@ from talos_stacks.clients.talos.kubernetes import server_and_ca
 from talos_stacks.core import tokens
 from talos_stacks.engine.replace_targets import is_targeted, replace_targets
 from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.state.resource_outputs import decode_resources
+from talos_stacks.state.resource import decode_resources
 
 from ..runtime.own_stack import read_resource_outputs
 from .unknown import NewCredentials

@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN, TALO
 from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.state import StateIndex, reveal
-from talos_stacks.state.begun_update import has_unfinished_update
+from talos_stacks.state.update_records import has_unfinished_update
 
 _Pair = tuple[str, str]
 """A certificate and its key, in PEM format."""

@@ -7,7 +7,7 @@ import pulumi
 from talos_stacks.project.release import describe_newer_state, installed_release
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.state.deployed import IS_IMPORTED
-from talos_stacks.state.release import WRITTEN_BY, stored_releases
+from talos_stacks.state.update_records import WRITTEN_BY, stored_releases
 
 from .saved_plan import planned_release
 

@@ -11,7 +11,7 @@ from talos_stacks.core import tokens
 from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.invocation import invocations, option_values
 from talos_stacks.state import StateIndex, StateResource, urn_type
-from talos_stacks.state.release import WRITTEN_BY
+from talos_stacks.state.update_records import WRITTEN_BY
 
 
 def reject_used_plan(state: StateIndex) -> None:

@@ -8,8 +8,8 @@ import pulumi
 from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
 from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machinery import ConfigError
+from talos_stacks.state.differences import Differences
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
-from talos_stacks.state.report.differences import Differences
 
 from ..inputs.stored_topology import topology_output
 from .checks import CheckedChange

@@ -19,7 +19,7 @@ from talos_stacks.machineconfig.version_changes.conditions import DEFAULT_TIME_S
 from talos_stacks.machineconfig.version_changes.table import TIME_SERVER_NTS, VERSION_CHANGES
 from talos_stacks.machinery import ConfigError, generate_configuration
 from talos_stacks.state import StateIndex
-from talos_stacks.state.kept_behavior import with_kept_behavior
+from talos_stacks.state.kept_settings import with_kept_behavior
 from talos_stacks.state.machine_secrets import DeployedSecrets
 
 from ..changes.breaking_changes import find_breakages

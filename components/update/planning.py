@@ -9,7 +9,7 @@ import pulumi
 
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.program_topology import stored_topology
+from talos_stacks.state.own_program import stored_topology
 
 from ..inputs.cluster_args import ClusterArgs
 from ..inputs.plan import RenderedStack, prepare, read_secrets_source

@@ -15,10 +15,10 @@ from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.machinery import Bundle
 from talos_stacks.project.program import is_standard_program
 from talos_stacks.project.release import installed_release
-from talos_stacks.state.begun_update import FINISHED
 from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.proxmox import recorded_uuid
 from talos_stacks.state.report import ProgramReport, send
-from talos_stacks.state.vm_uuids import recorded_uuid
+from talos_stacks.state.update_records import FINISHED
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 from ..runtime.registry import current_program

@@ -26,8 +26,8 @@ from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a released name
 from talos_stacks.state import StateIndex
 from talos_stacks.state.provider_environment import conflicts_with_state, has_provider_variable
-from talos_stacks.state.release import stored_releases
-from talos_stacks.state.secrets import decrypted_secrets
+from talos_stacks.state.resource import decrypted_secrets
+from talos_stacks.state.update_records import stored_releases
 
 WITHOUT_CHECKPOINTS: Mapping[str, str] = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """The environment for a preview, in which Pulumi otherwise serializes and discards the whole state after each change.

@@ -15,5 +15,4 @@ from talos_stacks.state.deprecated import (
     update_error,
 )
 from talos_stacks.state.index import StateIndex
-from talos_stacks.state.resource import Resource, StateResource, urn_name, urn_type
-from talos_stacks.state.secrets import SIGNATURE_KEY, is_secret, reveal
+from talos_stacks.state.resource import SIGNATURE_KEY, Resource, StateResource, is_secret, reveal, urn_name, urn_type

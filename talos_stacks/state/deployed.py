@@ -16,15 +16,11 @@ from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state import StateIndex, StateResource, reveal, urn_name
-from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes
-from talos_stacks.state.boot_images import boot_images
-from talos_stacks.state.change_record import ChangeRecord
 from talos_stacks.state.host_outage import HostOutage
-from talos_stacks.state.machine_secrets import DeployedSecrets
+from talos_stacks.state.machine_secrets import DeployedSecrets, unfinished_rotations
 from talos_stacks.state.properties import BACK, KINDS, MACHINE
-from talos_stacks.state.release import stored_releases
-from talos_stacks.state.rotation import unfinished_rotations
-from talos_stacks.state.zones import machine_zones
+from talos_stacks.state.scaleway import boot_images, machine_zones
+from talos_stacks.state.update_records import BegunUpdate, ChangedNodes, ChangeRecord, stored_releases
 from talos_stacks.topology import Node, Topology
 
 MIGRATED = "kubeadm"

@@ -1,7 +1,8 @@
-"""Identify what an update erases, in the same way for the command that asks and for the code that enforces it."""
+"""Identify and word what an update erases, alike for the command that asks and for the code that enforces it."""
 
 import hashlib
 import os
+from collections.abc import Sequence
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
@@ -59,3 +60,23 @@ def describe_unconfirmed(subject: str, action: str) -> str:
         f"{subject} was not {action}, because the plan of this update did not list that; run the same command again"
         " to see the new plan"
     )
+
+
+Descriptions = Sequence[str] | None
+"""The description of each erasure of an update, or None if its preview has failed."""
+
+
+def erasure_title(descriptions: Descriptions, stack: str = "") -> str:
+    """Return the sentence that introduces or replaces a list. ``stack`` is needed only among several."""
+    update = f"The update of {stack}" if stack else "This update"
+    if descriptions is None:
+        return f"{update} could not be previewed, so what it erases is unknown."
+    if not descriptions:
+        return f"{update} erases no existing node, VM or volume."
+    return f"{update} erases:"
+
+
+def describe_erasures(descriptions: Descriptions, stack: str = "") -> list[str]:
+    """Return the title and one line for each erasure. A name from the platform cannot move the cursor or end a line."""
+    rows = ("".join(character if character.isprintable() else "?" for character in row) for row in descriptions or ())
+    return [erasure_title(descriptions, stack), *(f"   {row}" for row in rows)]

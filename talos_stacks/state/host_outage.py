@@ -10,8 +10,8 @@ from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.state.index import StateIndex
+from talos_stacks.state.proxmox import STALE_UUIDS, stale_uuids
 from talos_stacks.state.resource import StateResource
-from talos_stacks.state.vm_uuids import STALE_UUIDS, stale_uuids
 
 MANUAL = "docs/how-to/dead-host.md"
 """The runbook that every message about an offline host links to."""

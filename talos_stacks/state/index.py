@@ -5,8 +5,7 @@ from functools import cached_property
 from typing import Any
 
 from talos_stacks.core import tokens
-from talos_stacks.state.resource import Resource, StateResource
-from talos_stacks.state.secrets import replace_strings, reveal
+from talos_stacks.state.resource import Resource, StateResource, replace_strings, reveal
 
 
 class StateIndex:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from itertools import zip_longest
 from typing import Any
 
-from talos_stacks.state.vm_migrations import VmMigration
+from talos_stacks.state.proxmox import VmMigration
 
 _DISK_SIZE = "size"
 """The input for a disk's size. A disk grows without a reboot."""

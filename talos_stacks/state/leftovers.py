@@ -17,9 +17,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from talos_stacks.core import tokens
-from talos_stacks.state.begun_update import has_unfinished_update
 from talos_stacks.state.index import StateIndex
 from talos_stacks.state.resource import StateResource
+from talos_stacks.state.update_records import has_unfinished_update
 
 _AFTER_MEMBERSHIP = (tokens.RELEASE, tokens.CONFIGURATION_APPLY)
 """Deleting one of these changes nothing on a node, so an edit of the state is as good as Pulumi's own deletion."""

@@ -1,4 +1,7 @@
-"""What the state says about a program that the user has written."""
+"""What the state says about a program that the user has written: its machines and its topology."""
+
+import json
+from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.state.index import StateIndex
@@ -26,3 +29,23 @@ def destroyed_machines(state: StateIndex) -> dict[str, StateResource]:
     owners = machine_owners(state)
     deleted = (item for item in state if not (item.is_retained or item.is_external or item.is_protected))
     return {owners[item.urn]: item for item in deleted if item.urn in owners and item.exists}
+
+
+TOPOLOGY = "topology"
+"""The secret output of ``MachineSecrets`` with that topology, as JSON in the form of the stack file's ``cluster``.
+
+An update stores it before it changes a node, so it says what is wanted, as a stack file does. It has the value of each
+Output, and its shared settings are merged.
+"""
+
+
+def has_stored_topology(state: StateIndex) -> bool:
+    """Return whether a state has such a topology. Its secrets may be encrypted."""
+    secrets = state.only(tokens.MACHINE_SECRETS)
+    return secrets is not None and bool(secrets.outputs.get(TOPOLOGY))
+
+
+def stored_topology(state: StateIndex) -> dict[str, Any] | None:
+    """Return the topology in a decrypted state, or None if the last update took its topology from the stack file."""
+    text = state.outputs(tokens.MACHINE_SECRETS).get(TOPOLOGY)
+    return json.loads(text) if isinstance(text, str) else None

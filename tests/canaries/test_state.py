@@ -17,7 +17,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.core import tokens
 from talos_stacks.core.trees import walk
 from talos_stacks.simulator.fake_providers.values import Secret, encode
-from talos_stacks.state.begun_update import TARGETS
+from talos_stacks.state.update_records import TARGETS
 from tests.canaries.stack import ENCRYPTED, StateMonitor, Update, unencrypted
 from tests.checkout import ROOT
 from tests.components import scaleway

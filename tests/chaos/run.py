@@ -44,8 +44,8 @@ from talos_stacks.machinery import Bundle, client_certificate, generate_configur
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.simulator.fake_providers.talos.nodes import ConfigurationApply
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import BEGUN, FINISHED, TARGETS, BegunUpdate, begun_output, finished_output
 from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
+from talos_stacks.state.update_records import BEGUN, FINISHED, TARGETS, BegunUpdate, begun_output, finished_output
 from talos_stacks.topology import Node
 from tests.chaos.workload import assert_no_node_is_cut_off, wait_for_daemon_set
 from tests.e2e.support.kubernetes_api import leftovers_on

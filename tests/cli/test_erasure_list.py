@@ -16,7 +16,7 @@ from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.engine.erasure.erasures import Erasure
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.state.report.machines import Disk, MachineChange, ReportedVm
+from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
 from tests.docs.outputs import assert_documented

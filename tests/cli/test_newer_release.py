@@ -10,7 +10,7 @@ from talos_stacks.cli.deployed import state
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.project import release
-from talos_stacks.state.release import WRITTEN_BY
+from talos_stacks.state.update_records import WRITTEN_BY
 from tests.checkout import VERSION
 from tests.docs.outputs import assert_documented
 

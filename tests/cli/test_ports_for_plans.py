@@ -19,9 +19,8 @@ from talos_stacks.engine import lock_holders
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.ports.port_forwards import Purpose
-from talos_stacks.state.begun_update import BEGUN, FINISHED
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report.model import FoundWork
+from talos_stacks.state.report import FoundWork, ProgramReport
+from talos_stacks.state.update_records import BEGUN, FINISHED
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.memory_pulumi import MemoryPulumi
 from tests.cli.updates import fake_updates, step

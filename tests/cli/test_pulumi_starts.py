@@ -8,8 +8,8 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.secrets.masking import MASK
 from talos_stacks.lifecycle.rollout.changes import compare_cluster
-from talos_stacks.state.begun_update import BEGUN, begun_output
-from talos_stacks.state.report.differences import ChangedValue, Differences
+from talos_stacks.state.differences import ChangedValue, Differences
+from talos_stacks.state.update_records import BEGUN, begun_output
 from tests.cli.updates import fake_updates, step
 from tests.components.rollout.support import lab_topology
 from tests.reports import fake_report

@@ -10,7 +10,7 @@ import pytest
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine import command as wrapper
-from talos_stacks.state.secrets import SIGNATURE_KEY
+from talos_stacks.state.resource import SIGNATURE_KEY
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
 from tests.reports import fake_report

@@ -23,11 +23,10 @@ from talos_stacks.engine.processes import current_user
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.state import SIGNATURE_KEY, StateIndex
-from talos_stacks.state.begun_update import BEGUN, begun_output
 from talos_stacks.state.erasures import erasure_key
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report.machines import Disk, MachineChange, ReportedVm
-from talos_stacks.state.report.model import FoundTalos, FoundWork, OpenRecord
+from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm
+from talos_stacks.state.report import FoundTalos, FoundWork, OpenRecord, ProgramReport
+from talos_stacks.state.update_records import BEGUN, begun_output
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates, step

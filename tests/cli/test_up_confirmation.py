@@ -14,9 +14,9 @@ from talos_stacks.core.internal_variables import WITHOUT_ETCD
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.state.begun_update import BEGUN, begun_output
 from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.update_records import BEGUN, begun_output
 from tests.cli.destroy.support import write_stack
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import Keyboard, fake_updates, step

@@ -7,7 +7,7 @@ from talos_stacks.components.nodes.proxmox.migration_rules import HostFacts, Mig
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.state.inputs import reboot_causes
-from talos_stacks.state.vm_migrations import VmMigration
+from talos_stacks.state.proxmox import VmMigration
 
 DATASTORES = {
     name: {"type": kind, "content": "images,rootdir", "active": 1}

@@ -12,9 +12,9 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.state import StateIndex
-from talos_stacks.state.boot_images import boot_images
 from talos_stacks.state.deployed import ConfigImages
-from talos_stacks.state.talos_platforms import on_machine_platforms
+from talos_stacks.state.kept_settings import on_machine_platforms
+from talos_stacks.state.scaleway import boot_images
 from tests.advice.reading import named_in, replaced_urns
 from tests.components.changes.support import deployed_resources, read_state
 from tests.components.mocked import plain

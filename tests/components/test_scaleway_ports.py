@@ -4,7 +4,7 @@ import pulumi
 import pytest
 
 from talos_stacks.state import StateIndex
-from talos_stacks.state.open_port import open_kubernetes_port
+from talos_stacks.state.scaleway import open_kubernetes_port
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import LOAD_BALANCERS, small_cluster

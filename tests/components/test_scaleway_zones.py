@@ -17,7 +17,7 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
-from talos_stacks.state.running_zones import in_machine_zones
+from talos_stacks.state.kept_settings import in_machine_zones
 from talos_stacks.topology import load
 from tests.advice.reading import named_in
 from tests.components.platforms.deployment import Deployment

@@ -21,9 +21,9 @@ from talos_stacks.lifecycle.node.annotations import COMMAND, CORDON, SOAK, UNVER
 from talos_stacks.lifecycle.updates.settled import is_settled
 from talos_stacks.project import DATA
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import FINISHED, BegunUpdate, Targets
 from talos_stacks.state.host_outage import HostOutage
-from talos_stacks.state.report.file import start_report
+from talos_stacks.state.report import start_report
+from talos_stacks.state.update_records import FINISHED, BegunUpdate, Targets
 from tests.lifecycle.updates.unfinished import AUTHORITY, PLAN, STATE, TARGET, WORKER
 from tests.memory_cluster.errors import HttpError
 from tests.reports import reported, request_report

@@ -9,7 +9,7 @@ from talos_stacks.lifecycle.snapshots.settings import OwnKeys
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.state import StateIndex
-from talos_stacks.state.rotation import RotationState
+from talos_stacks.state.machine_secrets import RotationState
 from tests.state.entries import resource
 
 STORED, OTHER = generate_secrets("v1.6"), generate_secrets("v1.6")

@@ -25,11 +25,18 @@ from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.rollout import outcome
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import BEGUN, FINISHED, KNOWN_FINDINGS, TARGETS, BegunUpdate, Targets
-from talos_stacks.state.change_record import ChangeRecord
 from talos_stacks.state.deployed import Ahead, DeployedState
-from talos_stacks.state.release import WRITTEN_BY
-from talos_stacks.state.secrets import conceal
+from talos_stacks.state.resource import conceal
+from talos_stacks.state.update_records import (
+    BEGUN,
+    FINISHED,
+    KNOWN_FINDINGS,
+    TARGETS,
+    WRITTEN_BY,
+    BegunUpdate,
+    ChangeRecord,
+    Targets,
+)
 from tests.components.mocked import requests
 from tests.examples import lab_cluster
 from tests.lifecycle.updates import unfinished

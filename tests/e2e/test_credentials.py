@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.fake_providers.store import REVOKED_CREDENTIALS
-from talos_stacks.state.secrets import replace_strings
+from talos_stacks.state.resource import replace_strings
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.new_stack import WORKER, new_stack
 from tests.e2e.support.rehearsal import Rehearsal, first_json

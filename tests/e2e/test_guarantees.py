@@ -10,7 +10,7 @@ import yaml
 from talos_stacks.core import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.rehearsal.replay import History
-from talos_stacks.state.begun_update import TARGETS
+from talos_stacks.state.update_records import TARGETS
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.killing import kill_and_recover, kill_when, recover
 from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of

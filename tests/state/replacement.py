@@ -1,7 +1,7 @@
 """The entries of a node that is being replaced. A smaller ``minute`` means an older entry."""
 
 from talos_stacks.core import tokens
-from talos_stacks.state.begun_update import BEGUN, begun_output
+from talos_stacks.state.update_records import BEGUN, begun_output
 
 PREFIX = "urn:pulumi:trial::own::"
 

@@ -10,9 +10,9 @@ from talos_stacks.machineconfig.checks import SCOPES
 from talos_stacks.machineconfig.checks.new_findings import split_findings
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import KNOWN_FINDINGS
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.known_findings import KnownFindings
+from talos_stacks.state.update_records import KNOWN_FINDINGS
 from tests.components.changes.support import PARENT, deployed_resources
 from tests.e2e.support.small import small_cluster
 from tests.versions import CONTRACT_1_13

@@ -2,8 +2,8 @@
 
 import pytest
 
+from talos_stacks.state.proxmox import VmMigration
 from talos_stacks.state.report import ProgramReport, ReportError, report_file, send
-from talos_stacks.state.vm_migrations import VmMigration
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.engine.erasure.vm_values import observed_machine, stored_machine
 from talos_stacks.state import StateIndex
-from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, MachineChange, ReportedVm
+from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.topology import ProxmoxNode
 from talos_stacks.topology.platforms.proxmox.settings import interface_of, key_of
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from typing import get_args
 
 from talos_stacks.findings import Path
-from talos_stacks.state.disk_tags import DISK_TAG
-from talos_stacks.state.disk_tags import has_disk_tags as has_disk_tags
-from talos_stacks.state.disk_tags import owned_disks as owned_disks
+from talos_stacks.state.proxmox import DISK_TAG
+from talos_stacks.state.proxmox import has_disk_tags as has_disk_tags
+from talos_stacks.state.proxmox import owned_disks as owned_disks
 from talos_stacks.topology.platforms.proxmox.settings import CacheMode
 
 

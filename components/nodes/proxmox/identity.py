@@ -11,7 +11,7 @@ from talos_stacks.core import tokens
 from talos_stacks.findings import Finding
 from talos_stacks.platforms.proxmox.guests import MANUAL, Guest, VmIdentity, forget_command
 from talos_stacks.state import StateIndex
-from talos_stacks.state.vm_uuids import VM_IDENTITY, identity_output
+from talos_stacks.state.proxmox import VM_IDENTITY, identity_output
 from talos_stacks.topology import Node
 
 from ..base import PlatformArgs

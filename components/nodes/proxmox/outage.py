@@ -15,7 +15,7 @@ from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.platforms.proxmox.checks import keeping_hint
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.host_outage import MANUAL, HostOutage, stale_vms
-from talos_stacks.state.vm_uuids import stale_uuids
+from talos_stacks.state.proxmox import stale_uuids
 from talos_stacks.topology import ProxmoxNode
 
 from ...runtime.registry import current_program

@@ -4,7 +4,7 @@ import pulumi
 
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.state import StateIndex
-from talos_stacks.state.vm_uuids import stale_uuids
+from talos_stacks.state.proxmox import stale_uuids
 
 from ..base import PlatformArgs
 from .provider import settings_of

@@ -17,8 +17,8 @@ from talos_stacks.clients.proxmox_vm import Drive, ObservedVm
 from talos_stacks.engine.invocation import is_refreshing
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.begun_update import needs_refresh
 from talos_stacks.state.inputs import DISK_REVISION, disk_revision
+from talos_stacks.state.update_records import needs_refresh
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, interface_of, key_of, serial_of
 

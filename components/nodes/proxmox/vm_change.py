@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.state.vm_migrations import VmMigration
+from talos_stacks.state.proxmox import VmMigration
 from talos_stacks.topology.platforms.proxmox import PLATFORM
 
 from ..inputs import changed_inputs, rebooting_keys

@@ -5,9 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.boot_images import boot_images
-from talos_stacks.state.volumes import current_volumes
-from talos_stacks.state.zones import machine_zones
+from talos_stacks.state.scaleway import boot_images, current_volumes, machine_zones
 from talos_stacks.topology import Node, Topology
 
 from .provider import Locality, locality_of, settings_of

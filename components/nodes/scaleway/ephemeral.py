@@ -7,7 +7,7 @@ has left the cluster, or could not return to the old volume after a drain has fa
 from talos_stacks.core import tokens
 from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.state import StateIndex
-from talos_stacks.state.volumes import current_volumes, successor_name, volume_generations
+from talos_stacks.state.scaleway import current_volumes, successor_name, volume_generations
 from talos_stacks.topology import ScalewayNode, Topology
 
 from .changes import is_created

@@ -11,7 +11,7 @@ from talos_stacks.core import tokens
 from talos_stacks.findings import Finding
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.state.deployed import AppliedConfig
-from talos_stacks.state.running_zones import keeps_label
+from talos_stacks.state.kept_settings import keeps_label
 from talos_stacks.topology import Topology
 
 from .deployed import Deployed

@@ -35,8 +35,7 @@ from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
-from talos_stacks.state.running_zones import in_machine_zones
-from talos_stacks.state.talos_platforms import on_machine_platforms
+from talos_stacks.state.kept_settings import in_machine_zones, on_machine_platforms
 from talos_stacks.topology import Node
 
 if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
@@ -80,7 +79,7 @@ class PreparedStack:
 
     def with_secrets(self, state: "DeployedState") -> "PreparedStack":
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
-        from talos_stacks.state.kept_behavior import with_kept_behavior  # imports the slow checks
+        from talos_stacks.state.kept_settings import with_kept_behavior  # imports the slow checks
 
         add_secrets(state.config.values())
         if errors := tuple(_secret_errors(self.plan, state)):

@@ -28,8 +28,8 @@ from talos_stacks.lifecycle.updates.differences import Aspect, Requirements, com
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.kept_settings import with_machine_zones
 from talos_stacks.state.roster import desired_roster, recorded_roster
-from talos_stacks.state.running_zones import with_machine_zones
 from talos_stacks.topology import Node, Topology, TopologyError, load
 
 T = TypeVar("T")

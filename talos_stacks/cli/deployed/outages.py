@@ -25,7 +25,7 @@ from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_l
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
-from talos_stacks.state.begun_update import NONE_CHANGED
+from talos_stacks.state.update_records import NONE_CHANGED
 from talos_stacks.topology import KubeadmNode, Node
 
 

@@ -9,7 +9,7 @@ from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.state import StateIndex
-from talos_stacks.state.program_topology import stored_topology
+from talos_stacks.state.own_program import stored_topology
 
 
 def deployed_stack(options: argparse.Namespace) -> StackFile:

@@ -9,7 +9,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
-from talos_stacks.state.program_topology import has_stored_topology, stored_topology
+from talos_stacks.state.own_program import has_stored_topology, stored_topology
 
 if TYPE_CHECKING:
     from talos_stacks.state.deployed import DeployedState

@@ -12,7 +12,7 @@ from talos_stacks.lifecycle.health.polling import Report
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.report.model import OpenRecord
+from talos_stacks.state.report import OpenRecord
 from talos_stacks.topology import Topology, TopologyError, load
 
 

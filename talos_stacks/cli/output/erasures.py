@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.engine.erasure.erasure_text import Descriptions, describe_erasures
+from talos_stacks.state.erasures import Descriptions, describe_erasures
 
 ErasureLists = Mapping[str, Descriptions]
 """What each stack's update erases. The only key is "" if the output is about one stack."""

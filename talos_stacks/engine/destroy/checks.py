@@ -25,11 +25,11 @@ from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.host_outage import HostOutage, stale_vms
+from talos_stacks.state.machine_changes import describe_deleted_disks
 from talos_stacks.state.machine_secrets import DeployedSecrets
 from talos_stacks.state.own_program import destroyed_machines
-from talos_stacks.state.release import stored_releases
-from talos_stacks.state.report.machine_text import describe_deleted_disks
 from talos_stacks.state.roster import recorded_roster
+from talos_stacks.state.update_records import stored_releases
 from talos_stacks.topology import Topology
 
 _SHARED_ETCD = (

@@ -28,8 +28,7 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state import StateIndex
 from talos_stacks.state.host_outage import marked_vms
-from talos_stacks.state.own_program import cluster_urns
-from talos_stacks.state.program_topology import stored_topology
+from talos_stacks.state.own_program import cluster_urns, stored_topology
 from talos_stacks.topology import Topology, load
 
 _WITHOUT_TOPOLOGY = (

@@ -14,9 +14,9 @@ from talos_stacks.state.erasures import (
     is_foundation_data,
     storage_key,
 )
+from talos_stacks.state.machine_changes import describe_deleted_disks
 from talos_stacks.state.own_program import machine_owners
 from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report.machine_text import describe_deleted_disks
 
 _DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement", "read-replacement"})
 """The last three can be the last step of a replacement, such as with ``--show-replacement-steps``."""

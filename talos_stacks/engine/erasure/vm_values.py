@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.clients.proxmox_vm import Drive, ObservedVm, drives_in
-from talos_stacks.state.disk_tags import owned_disks
-from talos_stacks.state.report.machines import SYSTEM_DISK, Disk, ReportedVm
+from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, ReportedVm
+from talos_stacks.state.proxmox import owned_disks
 from talos_stacks.topology.platforms.proxmox.settings import key_of
 
 

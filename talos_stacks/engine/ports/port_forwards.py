@@ -30,8 +30,8 @@ from talos_stacks.platforms.scaleway.gateway import ScalewayGateway
 from talos_stacks.platforms.trust import with_deployed_api
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import needs_nodes_for_preview
-from talos_stacks.state.open_port import open_kubernetes_port
+from talos_stacks.state.scaleway import open_kubernetes_port
+from talos_stacks.state.update_records import needs_nodes_for_preview
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.node import PortForwardMode
 from talos_stacks.topology.port_forwards import endpoint_port, gateway_ports, node_ports

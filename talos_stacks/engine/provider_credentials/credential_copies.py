@@ -15,7 +15,7 @@ from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.machinery.secrets import KeyPair, from_properties
 from talos_stacks.state import Resource, StateIndex, StateResource, reveal
-from talos_stacks.state.secrets import conceal
+from talos_stacks.state.resource import conceal
 
 Inputs = Mapping[str, str | None]
 """New inputs of a provider. None removes one."""

@@ -17,8 +17,8 @@ from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import last_update_id
-from talos_stacks.state.secrets import reveal
+from talos_stacks.state.resource import reveal
+from talos_stacks.state.update_records import last_update_id
 
 SINGLE_USE = (
     "A saved plan works only once. To resume a stopped update in a pipeline, save new plans with a new run instead of"

@@ -23,8 +23,8 @@ from talos_stacks.engine.update_preview import preview_update
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 from talos_stacks.state.leftovers import Leftovers
+from talos_stacks.state.update_records import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 
 _STEPS_KEY = "talosStacksSteps"
 

@@ -27,8 +27,8 @@ from talos_stacks.lifecycle.node.kubernetes_node import query_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.record import records_on
 from talos_stacks.lifecycle.workload.spec import is_skipped
-from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
-from talos_stacks.state.report.model import OpenRecord
+from talos_stacks.state.report import OpenRecord
+from talos_stacks.state.update_records import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Topology
 
 

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.network_changes import network_changes, reason_n
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.machinery.releases.versions import ImageRef, parse_tag
 from talos_stacks.state.deployed import InstalledTalos
-from talos_stacks.state.report.differences import ClusterDifference, ConfigChange, NodeDifference
+from talos_stacks.state.differences import ClusterDifference, ConfigChange, NodeDifference
 from talos_stacks.topology import Topology
 
 

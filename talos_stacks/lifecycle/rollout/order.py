@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from talos_stacks.findings import plural
-from talos_stacks.state.report.differences import Group as Group
+from talos_stacks.state.differences import Group as Group
 
 if TYPE_CHECKING:
     from talos_stacks.topology import Node, Topology  # slow to import, and the provider does not need it

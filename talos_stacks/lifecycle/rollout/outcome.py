@@ -35,7 +35,7 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.effects import EffectCheck, MarkGate
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
+from talos_stacks.state.update_records import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.role import role_labels_in
 

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from talos_stacks.lifecycle.rollout.order import Batch, RolloutOrder
-from talos_stacks.state.report.differences import ClusterDifference, ConfigChange, NodeDifference
+from talos_stacks.state.differences import ClusterDifference, ConfigChange, NodeDifference
 
 
 def describe_choices(name: str) -> str:

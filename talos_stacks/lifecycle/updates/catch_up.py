@@ -47,8 +47,8 @@ from talos_stacks.machineconfig.network_changes import has_static_address
 from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, parse_tag, release_of
-from talos_stacks.state.begun_update import Targets
 from talos_stacks.state.deployed import Ahead, DeployedState, InstalledTalos
+from talos_stacks.state.update_records import Targets
 from talos_stacks.topology import Node, Topology
 
 

@@ -18,7 +18,7 @@ from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machineconfig.value_changes import ValueChange, node_effects, value_changes
 from talos_stacks.machinery import Bundle
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.report.differences import ChangedValue, Differences
+from talos_stacks.state.differences import ChangedValue, Differences
 from talos_stacks.topology import Node, Topology
 
 

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 from talos_stacks.lifecycle.node.config_markers import MARK
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
-from talos_stacks.state.begun_update import Targets
 from talos_stacks.state.deployed import Ahead, DeployedState, InstalledTalos
-from talos_stacks.state.report.model import FoundConfig, FoundTalos, FoundWork
+from talos_stacks.state.report import FoundConfig, FoundTalos, FoundWork
+from talos_stacks.state.update_records import Targets
 
 
 def with_address(state: DeployedState, name: str, address: str) -> DeployedState:

@@ -11,8 +11,8 @@ from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, image_version, read_contract
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.state.differences import ClusterDifference
 from talos_stacks.state.properties import KINDS
-from talos_stacks.state.report.differences import ClusterDifference
 from talos_stacks.topology import Node, Topology
 
 

@@ -8,8 +8,8 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.updates.catch_up import catch_up
 from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.state.deployed import Ahead, DeployedState
+from talos_stacks.state.update_records import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.topology import Topology
 
 

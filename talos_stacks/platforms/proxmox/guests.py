@@ -16,7 +16,7 @@ from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.platforms.clients import CHECKED_BY_PROGRAM, ProxmoxLogin, deployed_proxmox_login, platform_client
 from talos_stacks.state import StateIndex, StateResource, reveal
-from talos_stacks.state.vm_uuids import recorded_uuid
+from talos_stacks.state.proxmox import recorded_uuid
 
 MANUAL = "docs/reference/proxmox.md#if-a-node-has-the-wrong-vm"
 NO_CLIENT = "its provider has no endpoint and API token in the state"

@@ -19,7 +19,7 @@ from talos_stacks.machinery.values import get
 from talos_stacks.platforms.clients import deployed_proxmox_login, platform_client
 from talos_stacks.project import is_simulated
 from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.state.vm_uuids import known_uuids
+from talos_stacks.state.proxmox import known_uuids
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
 _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")

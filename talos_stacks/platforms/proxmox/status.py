@@ -10,7 +10,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.platforms.proxmox.guests import NO_CLIENT, Guest, VmIdentity, provider_client, proxmox_vms
 from talos_stacks.state import StateIndex
 from talos_stacks.state.host_outage import MANUAL, stale_vms
-from talos_stacks.state.vm_uuids import stale_uuids
+from talos_stacks.state.proxmox import stale_uuids
 
 _TIMEOUT_SECONDS = 10.0
 """The API's endpoint may be on the host that is down, and `status` must not wait long for it."""

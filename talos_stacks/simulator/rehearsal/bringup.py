@@ -11,7 +11,6 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.internal_variables import LAB_PREFIX
-from talos_stacks.engine.erasure.erasure_text import Descriptions
 from talos_stacks.engine.lock_holders import holders_in_files
 from talos_stacks.engine.locks import hold
 from talos_stacks.engine.processes import wait_until
@@ -43,6 +42,7 @@ from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, S
 from talos_stacks.simulator.rehearsal.update import deploy, first_defect, simulator_failure
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
+from talos_stacks.state.erasures import Descriptions
 
 _SETTLE_TIMEOUT = 30.0  # seconds
 _EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."

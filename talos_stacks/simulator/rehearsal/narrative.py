@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from talos_stacks.cli.output.html_report import Figure, format_seconds
-from talos_stacks.engine.erasure.erasure_text import Descriptions
 from talos_stacks.findings import join_names, plural
 from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.rehearsal.replay import Gap, History, MachineHistory, State
+from talos_stacks.state.erasures import Descriptions
 
 
 class Kind(StrEnum):

@@ -15,7 +15,6 @@ from talos_stacks.cli.deployed.update import UpdateResult, run_update
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.core.internal_variables import REHEARSAL_BASE
-from talos_stacks.engine.erasure.erasure_text import Descriptions
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.processes import descendants_with, send_signal
 from talos_stacks.findings import plural
@@ -27,6 +26,7 @@ from talos_stacks.simulator.rehearsal.narrative import Failure, Stage
 from talos_stacks.simulator.rehearsal.replay import DRAINED, History, State
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
+from talos_stacks.state.erasures import Descriptions
 
 _POLL = 0.25  # seconds
 

@@ -11,10 +11,10 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.effects import Inspection
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
-from talos_stacks.state.begun_update import BEGUN, begun_output
-from talos_stacks.state.program_topology import TOPOLOGY
+from talos_stacks.state.differences import Differences
+from talos_stacks.state.own_program import TOPOLOGY
 from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report.differences import Differences
+from talos_stacks.state.update_records import BEGUN, begun_output
 from talos_stacks.topology import load
 from tests.checkout import ROOT
 from tests.cli.destroy.support import CLUSTER, write_stack

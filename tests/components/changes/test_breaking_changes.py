@@ -7,8 +7,7 @@ from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.observations import Observations
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.state.begun_update import BegunUpdate, Targets
-from talos_stacks.state.change_record import ChangeRecord
+from talos_stacks.state.update_records import BegunUpdate, ChangeRecord, Targets
 from tests.components.changes.support import (
     PLATFORM,
     ROOT,

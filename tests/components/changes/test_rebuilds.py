@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.components.changes.rebuilds import check_rebuilds
 from talos_stacks.components.update.secrets_rotation import _node_inputs
 
-from talos_stacks.state.begun_update import BegunUpdate, Targets
+from talos_stacks.state.update_records import BegunUpdate, Targets
 from tests.components.changes.support import (
     change_of,
     combined,

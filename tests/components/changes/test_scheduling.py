@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.pod_impact import pod_impacts
-from talos_stacks.state.begun_update import BegunUpdate, Targets
+from talos_stacks.state.update_records import BegunUpdate, Targets
 from tests.components.changes.support import (
     change_of,
     combined,

@@ -11,7 +11,7 @@ from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.update.quorum import check_config_reboots, check_machine_reboots
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.state.begun_update import BegunUpdate
+from talos_stacks.state.update_records import BegunUpdate
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, read_state
 from tests.e2e.support.small import small_cluster
 from tests.versions import NEXT_TALOS_PATCH

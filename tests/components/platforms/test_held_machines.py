@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.simulator.fake_providers.proxmoxve import power
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
-from talos_stacks.state.report.machine_text import describe_change
+from talos_stacks.state.machine_changes import describe_change
 from talos_stacks.topology import Topology
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import KINDS, Site

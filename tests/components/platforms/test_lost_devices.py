@@ -11,7 +11,7 @@ from talos_stacks.components.nodes.proxmox import lost_devices as proxmox
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.simulator.cloud import scaleway as scaleway_objects
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.state.report.machine_text import describe_change
+from talos_stacks.state.machine_changes import describe_change
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.proxmox import CSI_DISK, WORKER, cluster, worker_vm

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.state.report.machine_text import describe_change, describe_deleted_disks
+from talos_stacks.state.machine_changes import describe_change, describe_deleted_disks
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.proxmox import CSI_DISK, VOLUMES, WORKER, cluster, worker_vm

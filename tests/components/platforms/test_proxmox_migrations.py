@@ -11,7 +11,7 @@ from talos_stacks.clients.proxmox import Client
 from talos_stacks.clients.proxmox_vm import observe_vm
 from talos_stacks.core import tokens
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from talos_stacks.state.vm_migrations import MIGRATE
+from talos_stacks.state.proxmox import MIGRATE
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.proxmox import CSI_DISK, REPLACE, UPDATE, WORKER, cluster, worker_vm

@@ -16,7 +16,7 @@ from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.core import tokens
 from talos_stacks.platforms.proxmox.guests import VmIdentity
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.vm_uuids import VM_IDENTITY, identity_output
+from talos_stacks.state.proxmox import VM_IDENTITY, identity_output
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 

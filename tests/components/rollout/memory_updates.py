@@ -36,8 +36,8 @@ from talos_stacks.lifecycle.updates.catch_up import catch_up, find_drift
 from talos_stacks.lifecycle.updates.pending import PendingChanges, plan_changes
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.state.begun_update import BegunUpdate
 from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos, kubernetes_images
+from talos_stacks.state.update_records import BegunUpdate
 from tests.components.changes.support import PLATFORM, errors, notes
 from tests.components.rollout.memory_program import STEP_ERRORS, run_program
 from tests.components.rollout.memory_stack import NEEDS_REBOOT

@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.updates.catch_up import find_drift
 from talos_stacks.lifecycle.updates.found_work import found_work, with_found_work
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
-from talos_stacks.state.report.file import start_report
+from talos_stacks.state.report import start_report
 from tests.components.rollout.memory_updates import NODES, Commit, Stack
 from tests.memory_cluster.errors import HttpError
 from tests.reports import reported

@@ -33,7 +33,7 @@ from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import FINISHED, TARGETS, BegunUpdate, Targets
+from talos_stacks.state.update_records import FINISHED, TARGETS, BegunUpdate, Targets
 from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT
 from tests.lifecycle.node.outages import run

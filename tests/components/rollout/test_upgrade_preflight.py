@@ -19,7 +19,7 @@ from talos_stacks.lifecycle.node import open_records
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.lifecycle.talos_upgrade import disruption_budgets
-from talos_stacks.state.report.model import OpenRecord
+from talos_stacks.state.report import OpenRecord
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 
 

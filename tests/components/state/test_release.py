@@ -13,7 +13,7 @@ from talos_stacks.core import tokens
 from talos_stacks.machinery.releases.versions import read_contract
 from talos_stacks.state import StateIndex, urn_type
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.release import WRITTEN_BY
+from talos_stacks.state.update_records import WRITTEN_BY
 from tests.checkout import VERSION
 from tests.components.mocked import RecordingMonitor, requests, run_program, standard_program
 from tests.examples import lab_cluster

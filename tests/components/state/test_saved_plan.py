@@ -13,7 +13,7 @@ from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import Invocation
 from talos_stacks.engine.saved_plans.plan_origin import PlanOrigin
 from talos_stacks.state import StateIndex
-from talos_stacks.state.release import WRITTEN_BY
+from talos_stacks.state.update_records import WRITTEN_BY
 from tests.components.mocked import requests
 from tests.components.stored_state import reading
 from tests.examples import lab_cluster

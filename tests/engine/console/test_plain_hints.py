@@ -16,7 +16,7 @@ from talos_stacks.engine.plugin.server import Servicer
 from talos_stacks.engine.shims import write_script
 from talos_stacks.engine.stack import run_pulumi
 from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE
-from talos_stacks.state.vm_migrations import MIGRATE
+from talos_stacks.state.proxmox import MIGRATE
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow

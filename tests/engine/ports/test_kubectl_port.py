@@ -6,7 +6,7 @@ from talos_stacks.core import tokens
 from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.ports.port_forwards import Purpose, open_since
 from talos_stacks.state import StateIndex
-from talos_stacks.state.open_port import OPEN_PORT
+from talos_stacks.state.scaleway import OPEN_PORT
 from talos_stacks.topology import load
 from talos_stacks.topology.port_forwards import permanent_forward
 from tests.engine.ports.gateways import ALL_PORTS, CONTROL_PLANE, Cloud

@@ -10,7 +10,7 @@ from talos_stacks.engine.recovery.recover import clean_up_operation
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.proxmox import orphans
 from talos_stacks.state import StateIndex
-from talos_stacks.state.vm_uuids import VM_IDENTITY
+from talos_stacks.state.proxmox import VM_IDENTITY
 from tests.cli.doctor_platforms.support import deployed_state
 from tests.components.platforms.sites import SECRETS
 from tests.e2e.support.small import small_cluster

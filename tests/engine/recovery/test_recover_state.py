@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.core import tokens
 from talos_stacks.engine.recovery.recover import recover, run
 from talos_stacks.engine.stack import PulumiError
-from talos_stacks.state.release import WRITTEN_BY
+from talos_stacks.state.update_records import WRITTEN_BY
 from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
 from tests.network import mock_http
 from tests.state.replacement import entry, membership, release, vm

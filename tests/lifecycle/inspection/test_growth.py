@@ -11,7 +11,7 @@ from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
 from talos_stacks.lifecycle.rollout.plan import UpdateFacts, plan_rollout
 from talos_stacks.machineconfig.disk_settings import VolumeSettings
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import BEGUN, FINISHED, BegunUpdate, begun_output, finished_output
+from talos_stacks.state.update_records import BEGUN, FINISHED, BegunUpdate, begun_output, finished_output
 from tests.components.rollout.support import lab_topology
 
 GIB = 2**30

@@ -31,10 +31,9 @@ from talos_stacks.lifecycle.node.annotations import (
 )
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node, read_deployed_records, read_open_records
 from talos_stacks.lifecycle.workload.spec import SKIP
-from talos_stacks.state.begun_update import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report.model import OpenRecord
+from talos_stacks.state.report import OpenRecord, ProgramReport
+from talos_stacks.state.update_records import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate

@@ -24,7 +24,9 @@ from talos_stacks.lifecycle.updates import catch_up as module
 from talos_stacks.lifecycle.updates.found_work import found_work, with_config, with_found_work
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.state import SIGNATURE_KEY, StateIndex
-from talos_stacks.state.begun_update import (
+from talos_stacks.state.deployed import Ahead, InstalledTalos
+from talos_stacks.state.report import ProgramReport, send
+from talos_stacks.state.update_records import (
     BEGUN,
     FINISHED,
     TARGETS,
@@ -34,8 +36,6 @@ from talos_stacks.state.begun_update import (
     finished_output,
     needs_refresh,
 )
-from talos_stacks.state.deployed import Ahead, InstalledTalos
-from talos_stacks.state.report import ProgramReport, send
 from tests.advice.reading import named_in
 from tests.components.changes.support import lab_plan
 from tests.lifecycle.updates.unfinished import (

@@ -23,7 +23,7 @@ from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.node.config_markers import MARK
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.state.begun_update import BegunUpdate
+from talos_stacks.state.update_records import BegunUpdate
 from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import NEEDS_REBOOT, MemoryStack, config_of
 from tests.lifecycle.node.outages import NEW_VERSION, mark_upgrade

@@ -21,10 +21,9 @@ from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
 from talos_stacks.state import urn_type
-from talos_stacks.state.begun_update import has_unfinished_update
-from talos_stacks.state.own_program import lacks_cluster
-from talos_stacks.state.program_topology import has_stored_topology
-from talos_stacks.state.report.differences import ChangedValue, ConfigChange, Differences
+from talos_stacks.state.differences import ChangedValue, ConfigChange, Differences
+from talos_stacks.state.own_program import has_stored_topology, lacks_cluster
+from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Topology, TopologyError, load
 
 _NODES_NOT_READ = (

@@ -8,8 +8,7 @@ from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.engine.erasure.erasures import Erasure
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.state.report.machine_text import describe_change
-from talos_stacks.state.report.machines import Disk, MachineChange, ReportedVm
+from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm, describe_change
 
 _BATCHES = {
     "machines": StepKind.MACHINE,

@@ -10,9 +10,9 @@ from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.preview.text import DETAIL, headline, sections
 from talos_stacks.cli.output.erasures import ErasureLists
 from talos_stacks.core.secrets.masking import mask
-from talos_stacks.engine.erasure.erasure_text import erasure_title
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.value_changes import ValueChange, format_nodes
+from talos_stacks.state.erasures import erasure_title
 
 _Sections = Iterable[tuple[str, Sequence[str | ValueChange]]]
 _MAX_LENGTH = 60_000

@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.machineconfig.impact import Impact
-from talos_stacks.state.vm_migrations import VmMigration
+from talos_stacks.state.proxmox import VmMigration
 
 Json = Mapping[str, Any]
 

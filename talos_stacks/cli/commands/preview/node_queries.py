@@ -26,7 +26,7 @@ from talos_stacks.machineconfig.provenance.lookup import cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes, node_effects, value_changes
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.report.differences import ConfigChange
+from talos_stacks.state.differences import ConfigChange
 from talos_stacks.topology import Node
 
 

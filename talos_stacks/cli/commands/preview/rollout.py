@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind, UpdateFacts, plan_rollout
+from talos_stacks.state.differences import ClusterDifference, ConfigChange
 from talos_stacks.state.inputs import reboot_causes
-from talos_stacks.state.report.differences import ClusterDifference, ConfigChange
 from talos_stacks.topology.platforms import PLATFORMS
 
 _STEP_KINDS = {

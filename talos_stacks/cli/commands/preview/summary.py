@@ -9,10 +9,9 @@ from talos_stacks.core import tokens
 from talos_stacks.engine.erasure.erasures import Erasure, descriptions_of
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report.machines import MachineChange
-from talos_stacks.state.report.model import FoundWork
-from talos_stacks.state.vm_migrations import VmMigration
+from talos_stacks.state.machine_changes import MachineChange
+from talos_stacks.state.proxmox import VmMigration
+from talos_stacks.state.report import FoundWork, ProgramReport
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"

@@ -21,7 +21,7 @@ from talos_stacks.machineconfig.value_changes import (
     format_value_change,
     join_document_changes,
 )
-from talos_stacks.state.report.machine_text import describe_change
+from talos_stacks.state.machine_changes import describe_change
 
 DETAIL = "  "
 """Starts a row that belongs to the row above it."""

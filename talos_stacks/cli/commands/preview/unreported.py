@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.updates.found_work import with_found_work
 from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machinery import ConfigError
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
-from talos_stacks.state.report.differences import ClusterDifference, Differences
+from talos_stacks.state.differences import ClusterDifference, Differences
 
 
 def compare_without_state(stack: StackFile, digest: PulumiPreview) -> ClusterDifference | None:

@@ -12,7 +12,7 @@ from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import did_you_mean
 from talos_stacks.platforms.proxmox.guests import MANUAL, VmIdentity, find_guests, forget_command, proxmox_vms
 from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.state.vm_uuids import with_accepted_uuid
+from talos_stacks.state.proxmox import with_accepted_uuid
 
 
 def forget_vm(stack: StackRef, target: PulumiStack, name: str) -> int:

@@ -27,8 +27,8 @@ from talos_stacks.machinery import ConfigError, Configuration, parse_configurati
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.platforms.proxmox.status import StaleVmReport, query_offline_hosts, query_stale_vms
 from talos_stacks.state import StateIndex
-from talos_stacks.state.begun_update import NONE_CHANGED, ChangedNodes
-from talos_stacks.state.report.model import OpenRecord
+from talos_stacks.state.report import OpenRecord
+from talos_stacks.state.update_records import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)

@@ -16,8 +16,8 @@ from talos_stacks.lifecycle.health.members import describe_unknown_member
 from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node
-from talos_stacks.state.begun_update import has_unfinished_update
 from talos_stacks.state.properties import KINDS
+from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Node, Topology
 
 _EXPIRY_WARNING = timedelta(days=30)

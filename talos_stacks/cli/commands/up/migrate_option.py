@@ -7,7 +7,7 @@ from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import did_you_mean
-from talos_stacks.state.vm_migrations import MIGRATE
+from talos_stacks.state.proxmox import MIGRATE
 from talos_stacks.topology.platforms import PLATFORMS
 
 

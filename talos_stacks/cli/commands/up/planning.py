@@ -44,7 +44,7 @@ from talos_stacks.engine.saved_plans.plans import enforcing_options
 from talos_stacks.engine.saved_plans.saved_erasures import require_saved
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.state.begun_update import has_unfinished_update, needs_nodes_for_preview, needs_refresh
+from talos_stacks.state.update_records import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)

@@ -43,7 +43,7 @@ from talos_stacks.engine.stack_errors import LOCKED
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.state import StateIndex
-from talos_stacks.state.report.model import OpenRecord
+from talos_stacks.state.report import OpenRecord
 
 
 def update_stack(

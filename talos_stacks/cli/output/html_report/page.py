@@ -12,7 +12,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from talos_stacks.cli.output.html_report.changes import Group
 from talos_stacks.cli.output.html_report.timeline import Lane, Timeline
 from talos_stacks.core.secrets.masking import mask
-from talos_stacks.engine.erasure.erasure_text import Descriptions, erasure_title
+from talos_stacks.state.erasures import Descriptions, erasure_title
 
 
 @dataclass(frozen=True)

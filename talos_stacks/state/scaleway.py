@@ -1,12 +1,34 @@
-"""Find the volume that an entry of the stack file stands for.
+"""What the state says about Scaleway's Instances, their volumes and the gateway.
 
 A Scaleway node gets a new volume for /var with each new Instance. Its Pulumi name ends with a generation, as in
 ``worker-ephemeral@2``, and the state has both volumes until the replacement has finished.
 """
 
 from talos_stacks.core import tokens
-from talos_stacks.state.index import StateIndex
+from talos_stacks.state import StateIndex, urn_name
 from talos_stacks.state.resource import StateResource
+
+
+def machine_zones(state: StateIndex) -> dict[str, str]:
+    """Return by node name the zone of its Scaleway Instance, or else of the volumes that its next Instance needs."""
+    scaleway = state.of_package("scaleway")
+    zones = {urn_name(volume.parent): volume.outputs.get("zone") for volume in scaleway.recorded("Volume").values()}
+    zones |= {name: server.outputs.get("zone") for name, server in scaleway.recorded("Server").items()}
+    return {name: str(zone) for name, zone in zones.items() if zone}
+
+
+def boot_images(state: StateIndex) -> dict[str, str]:
+    """Return by node name the image of its Scaleway Instance. The name is empty if the image is another tool's."""
+    scaleway = state.of_package("scaleway")
+    names = {image.id: name for name, image in scaleway.recorded("Image").items()}
+    found = {}
+    for node, server in scaleway.recorded("Server").items():
+        # Scaleway names a root volume after its image, which may have been deleted since.
+        volume_name = (server.outputs.get("rootVolume") or {}).get("name") or ""
+        former_image = volume_name.partition("_")[0] if ".qcow2_" in volume_name else ""
+        found[node] = names.get(server.outputs.get("image", ""), former_image)
+    return found
+
 
 _SEPARATOR = "@"
 
@@ -49,3 +71,13 @@ def platform_name(volume: StateResource) -> str:
 
 def _generation(volume: StateResource) -> int:
     return int(volume.name.partition(_SEPARATOR)[2] or 1)
+
+
+OPEN_PORT = "openKubernetesPort"
+"""The output of the platform's component."""
+
+
+def open_kubernetes_port(state: StateIndex) -> int | None:
+    """Return the public port that the last update has left open, if any."""
+    port = state.outputs(tokens.SCALEWAY_PLATFORM).get(OPEN_PORT)
+    return int(port) if port else None

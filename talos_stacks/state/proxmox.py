@@ -1,9 +1,12 @@
-"""The SMBIOS UUIDs of Proxmox VE VMs (ADR 76).
+"""What the state says about Proxmox VE VMs: their SMBIOS UUIDs (ADR 76), their disks and their migrations.
 
 A refresh reads whichever guest has a VM's ID into the state. So the UUIDs are outputs of components, which it skips.
 """
 
+import os
+import re
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
@@ -62,3 +65,68 @@ def known_uuids(state: StateIndex) -> set[str]:
 
 def _stored_stale_uuids(state: StateIndex) -> Mapping[str, str]:
     return state.outputs(tokens.PROXMOX_PLATFORM).get(STALE_UUIDS) or {}
+
+
+DISK_TAG = "disk."
+"""Starts each tag that records a disk of a VM whose disks bypass the provider."""
+_TAG = re.compile(
+    re.escape(DISK_TAG) + r"(?P<interface>[a-z]+\d+)\.(?P<size>\d+)\.(?P<digest>[0-9a-f]{4})(?:\.(?P<serial>.+))?"
+)
+
+
+def has_disk_tags(vm: Mapping[str, Any]) -> bool:
+    """Return whether a VM's inputs or outputs record its disks in tags."""
+    return any(_TAG.fullmatch(tag) for tag in vm.get("tags") or ())
+
+
+def owned_disks(vm: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the disks that the stack owns according to a VM's inputs or outputs, the system disk first."""
+    listed = [disk or {} for disk in vm.get("disks") or ()]
+    if not has_disk_tags(vm):
+        # A refresh leaves an empty item for a detached disk. Only that of the system disk reaches the provider.
+        return [*listed[:1], *(disk for disk in listed[1:] if disk.get("interface"))]
+    by_interface = {disk.get("interface"): disk for disk in listed}
+    system = listed[:1]  # A replacement has its system disk at scsi0, whatever the tag says.
+    data: list[Mapping[str, Any]] = []
+    for tag in filter(None, map(_TAG.fullmatch, vm["tags"])):
+        known = by_interface.get(tag["interface"], {})
+        size = max(int(tag["size"]), known.get("size") or 0)
+        disk = {**known, "interface": tag["interface"], "size": size, "digest": tag["digest"]}
+        if tag["serial"]:
+            data.append(disk | {"serial": re.sub(r"\+(.)", lambda letter: letter[1].upper(), tag["serial"])})
+        elif known:
+            system = [disk]
+    return [*system, *data]
+
+
+MIGRATE = "TALOS_STACKS_MIGRATE"
+"""The variable that names the nodes whose VMs migrate even though their ``host`` has not changed."""
+
+
+@dataclass(frozen=True)
+class VmMigration:
+    """A VM's migration from one host to another."""
+
+    source: str
+    target: str
+    is_live: bool
+
+    @classmethod
+    def of(cls, outputs: Mapping[str, Any], inputs: Mapping[str, Any]) -> "VmMigration | None":
+        """Return the migration that a VM's new inputs ask for, if any.
+
+        The provider reads ``reboot`` only when it creates a VM. In an update, the program sets it if the VM must be off
+        to migrate. The gates, the preview and a saved plan thus all have the same answer.
+        """
+        if not inputs.get("migrate") or inputs.get("nodeName") == outputs.get("nodeName"):
+            return None
+        return cls(outputs["nodeName"], inputs["nodeName"], is_live=not inputs.get("reboot"))
+
+    def __str__(self) -> str:
+        kind = "live" if self.is_live else "offline, behind a drain"
+        return f"{self.source} -> {self.target}, {kind}"
+
+
+def requested_migrations() -> list[str]:
+    """Return the nodes that ``MIGRATE`` names."""
+    return os.environ.get(MIGRATE, "").replace(",", " ").split()

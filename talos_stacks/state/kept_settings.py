@@ -1,22 +1,96 @@
-"""Let upgraded nodes keep a behavior that their new Talos minor version would change, until the user chooses."""
+"""Let an existing machine keep what the stack file cannot change: its zone, its Talos platform and old behaviors."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig import Patch, Plan
+from talos_stacks.machineconfig import NodeFacts, Patch, Plan
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.derived_patches import with_resolver_document
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES, VersionChange
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.node import Platform
 
-if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
-    from talos_stacks.state.deployed import DeployedState
+if TYPE_CHECKING:
+    from talos_stacks.state.deployed import AppliedConfig, DeployedState
 
 P = TypeVar("P", bound=Plan)
+_LABEL = "topology.kubernetes.io/zone"
+_LABEL_PATCH = "all/42-zone."
+
+
+def with_machine_zones(topology: Topology, state: "DeployedState") -> Topology:
+    """Return a topology whose rollout order knows where the machines are."""
+    zones = {}
+    for node in topology.nodes:
+        if node.zone in topology.platform.zones and state.machine_zones.get(node.name, node.zone) != node.zone:
+            zones[node.name] = state.machine_zones[node.name]
+    return topology.with_machine_zones(zones) if zones else topology
+
+
+def in_machine_zones(plan: P, state: "DeployedState") -> P:
+    """Return a plan in which no node gets the label of a zone that its machine is not in.
+
+    A node that has such a label already keeps it, because volumes and pods may be bound to it. So does a node that is
+    imported, which must not change.
+    """
+    topology = with_machine_zones(plan.topology, state)
+    if topology is plan.topology:
+        return plan
+    patches = dict(plan.patches)
+    for node in topology.nodes:
+        zone = topology.machine_zone_of(node)
+        if zone != (node.zone or "") and node.name in patches and not keeps_label(node, state.nodes.get(node.name)):
+            patches[node.name] = tuple(_relabeled(patch, str(node.zone), zone) for patch in patches[node.name])
+    return replace(plan, topology=topology, patches=patches)
+
+
+def keeps_label(node: Node, applied: "AppliedConfig | None") -> bool:
+    """Return whether a node has its zone in the stack file as a label, wherever its machine is."""
+    if applied is None:
+        return node.is_imported
+    return bool(applied.configuration.find("machine", "nodeLabels", _LABEL) == node.zone)
+
+
+def _relabeled(patch: Patch, old: str, new: str) -> Patch:
+    if not patch.source.startswith(_LABEL_PATCH):
+        return patch
+    return replace(patch, text=patch.text.replace(old, new))
+
+
+def on_machine_platforms(plan: P, state: "DeployedState", replaced: Collection[str] = ()) -> P:
+    """Return a plan in which each node has the boot image and the installer of its machine's Talos platform.
+
+    The ``replaced`` nodes get new machines in this update.
+    """
+    settings = plan.topology.platform
+    if not settings.kept_talos_platforms:
+        return plan
+    platforms = {name: _running_platform(settings, state, name) for name in state.boot_images}
+    topology = plan.topology.with_talos_platforms(platforms | dict.fromkeys(replaced, settings.talos_platform))
+    patches = dict(plan.patches)
+    for node in topology.nodes:
+        if node.name in patches and topology.talos_platform_of(node) != plan.topology.talos_platform_of(node):
+            old = NodeFacts(plan.topology, node).installer
+            new = NodeFacts(topology, node).installer
+            patches[node.name] = tuple(
+                replace(patch, text=patch.text.replace(old, new)) for patch in patches[node.name]
+            )
+    return replace(plan, topology=topology, patches=patches)
+
+
+def _running_platform(settings: Platform, state: "DeployedState", name: str) -> str:
+    """The installer comes before the boot image, because an upgrade may have changed the platform."""
+    installer = FactoryInstaller.parse(state.nodes[name].images.installer) if name in state.configured else None
+    for evidence in (installer.name if installer else "", state.boot_images[name]):
+        for platform in settings.kept_talos_platforms:
+            if platform in evidence.split("-"):
+                return platform
+    return settings.image_platform
 
 
 def with_kept_behavior(
