@@ -130,17 +130,35 @@ format: setup ## format the code
 proto: protoc ## generate talos_stacks/clients/talos/gen from talos_stacks/clients/talos/proto
 	$(BIN)/python -m talos_stacks.clients.talos.proto
 
-LAB_SETUP := runtime
-include stacks.mk
+TALOS_STACKS := $(BIN)/talos-stacks
 
 .PHONY: only-lab
-only-lab: as-variable
-	@$(if $(filter-out lab,$(STACK)),echo "make lab is for the stack lab; for this one: make rehearse STACK=$(STACK)" >&2; exit 1)
+only-lab:
+	@$(if $(filter-out lab,$(STACK)),echo "make lab is for the stack lab; for this one: $(TALOS_STACKS) rehearse --stack $(STACK)" >&2; exit 1)
 
+# Without this check, `make lab homelab` would deploy the stack lab before it fails.
+STACK_AS_TARGET = $(firstword $(foreach goal,$(filter-out lab,$(MAKECMDGOALS)),$(if $(wildcard Pulumi.$(goal).yaml),$(goal))))
+.PHONY: as-variable
+as-variable:
+	@$(if $(STACK_AS_TARGET),echo "pass the stack as a variable: make $(firstword $(MAKECMDGOALS)) STACK=$(STACK_AS_TARGET)" >&2; exit 1)
+
+.PHONY: lab-shell
+lab-shell: as-variable runtime ## open a shell inside the lab [STACK=…: another lab]
+	@$(TALOS_STACKS) lab shell --stack "$(or $(STACK),lab)"
+
+.PHONY: lab-status
+lab-status: as-variable runtime ## show the machines, faults and violated invariants of every running lab [STACK=…: one lab]
+	@$(TALOS_STACKS) lab status $(if $(STACK),--stack "$(STACK)",--all)
+
+.PHONY: lab-down
+lab-down: as-variable runtime ## stop every lab and remove its files [STACK=…: one lab]
+	@$(TALOS_STACKS) lab down $(if $(STACK),--stack "$(STACK)",--all)
+
+# `make lab LAB_PLUGINS=real` uses the provider plugins on PATH instead of the fake providers.
 STARTED := $(shell date +%s)
 .PHONY: lab
-lab: only-lab runtime ## deploy a cluster on simulated machines
-	@$(LAB) up lab
+lab: as-variable only-lab runtime ## deploy a cluster on simulated machines
+	@$(TALOS_STACKS) rehearse --stack lab
 	@seconds=$$(($$(date +%s) - $(STARTED))); echo "==> make lab took $$((seconds / 60)) min $$((seconds % 60)) s in all"
 
 dist/wheels/.locked: requirements.txt

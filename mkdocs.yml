@@ -5,10 +5,9 @@ use_directory_urls: false # so that links also work without a web server
 exclude_docs: |
   /examples/
   /talos-stacks.1
-not_in_nav: | # docs/maintainers/index.md lists these pages, and the upgrade notes link to the archive
+not_in_nav: | # docs/maintainers/index.md lists these pages
   /explanation/decisions/
   /maintainers/
-  /reference/archive.md
 validation:
   omitted_files: warn
   absolute_links: warn

@@ -7,13 +7,12 @@ The package is imported as ``talos_stacks.components``, so its modules import ea
 
 from typing import TYPE_CHECKING
 
-from talos_stacks.deprecated import forward
 from talos_stacks.state.report import start_report
 
 if TYPE_CHECKING:
     from .exports import *  # noqa: F403
 
 if __name__ == "components":
-    forward(__name__)  # otherwise a checkout would load every class twice
+    raise ImportError("import talos_stacks.components instead of components, which would load every class twice")
 
 start_report()  # A program of the user's own can use any component, and its report must exist even if it is empty.

@@ -67,7 +67,8 @@ rehearse:
     matrix:
       - STACK: [lab] # the stacks to rehearse on simulated machines
   script:
-    - exec make rehearse STACK="$STACK"
+    - make setup
+    - exec .venv/bin/talos-stacks rehearse --stack "$STACK" --from-rev "$TARGET"
   after_script: # also runs after a failure
     - *separate-runner
     - cp "out/rehearsal-$STACK.html" out/rehearsal.html

@@ -18,7 +18,6 @@ from importlib import import_module
 from types import ModuleType
 from typing import TYPE_CHECKING
 
-from talos_stacks import deprecated
 from talos_stacks.core import process
 from talos_stacks.core.process import lazy_exports
 
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
 else:
     __getattr__ = lazy_exports(__name__, f"{__name__}.components.exports")
 
-deprecated.install()
 process.complete_pulumi_sdk()  # here, because a program can fail before it uses a component
 
 
@@ -47,21 +45,6 @@ def tune_process() -> None:
 
 def _program_module() -> ModuleType:
     return import_module("talos_stacks.components.program")
-
-
-def command() -> None:
-    """Run ``talos-stacks``."""
-    runpy.run_module("talos_stacks.cli", run_name="__main__")
-
-
-def lab() -> None:
-    """Run ``talos-stacks-lab``."""
-    runpy.run_module("talos_stacks.simulator", run_name="__main__")
-
-
-def pulumi() -> None:
-    """Run ``talos-stacks-pulumi``."""
-    runpy.run_module("talos_stacks.cli.pulumi_alias", run_name="__main__")
 
 
 def provider() -> None:

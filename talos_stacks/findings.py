@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TypeAlias
 
-from talos_stacks.core.progress import WARNING_PREFIX as WARNING_PREFIX
 from talos_stacks.core.secrets.formats import URL_CREDENTIALS as URL_CREDENTIALS
 from talos_stacks.core.secrets.formats import has_credential
 

@@ -4,21 +4,18 @@ import sys
 from pathlib import Path
 
 from tests.compatibility import template_variables
-from tests.compatibility.library_names import documented_names, library_names
-from tests.compatibility.module_pins import documented_modules
-from tests.compatibility.pins import add_pins
-from tests.compatibility.surface import SURFACES
+from tests.compatibility.pins import add_pins, write_pins
+from tests.compatibility.surface import SNAPSHOTS, STORED
 from tests.machineconfig import golden
 from tests.migration.kubeadm import golden as kubeadm
 
 
 def main() -> None:
-    """Pin new public names, write the golden files that changed, and delete those of removed nodes."""
-    add_pins("python_names", library_names())
-    add_pins("python_exports", documented_names())
-    add_pins("python_modules", documented_modules())
-    for kind, names in {**SURFACES, "template_variables": template_variables.variables}.items():
+    """Update the pins, write the golden files that changed, and delete those of removed nodes."""
+    for kind, names in {**STORED, "template_variables": template_variables.variables}.items():
         add_pins(kind, names())
+    for kind, names in SNAPSHOTS.items():
+        write_pins(kind, names())
     for folder, texts in {**golden.everything(), kubeadm.FOLDER: kubeadm.generate()}.items():
         for path in sorted(set(folder.glob("*/*.yaml")) - set(texts)):
             path.unlink()

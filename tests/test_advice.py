@@ -6,25 +6,19 @@ import pytest
 
 from tests.advice.collection import source_strings
 from tests.checkout import ROOT
-from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
+from tools.docs.cli import make_targets
 
 pytestmark = pytest.mark.slow
 
-TARGETS = "|".join(make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES))
+TARGETS = "|".join(make_targets())
 ADVICE = re.compile(
-    rf"(?:^|`|: |-- |  )make (?:{TARGETS})(?![\w-])|(?<!#)talos-stacks-(?:lab|pulumi)\b"
+    rf"(?:^|`|: |-- |  )make (?:{TARGETS})(?![\w-])"
     r"|\b(?:STACK|TARGET|FORCE)=(?!\)\S)"
     r"|(?<!talos-stacks )\bpulumi (?:(?:up|preview) --(?!json)|login\b(?! s3)|config |refresh|state )"
     r"|\b(?:run|use|with) `pulumi "
 )
-EXEMPT = {
-    "talos_stacks/clients/talos/proto/__main__.py",
-    "talos_stacks/cli/project/environment.py",
-    "talos_stacks/deprecated/names.py",
-    "talos_stacks/simulator/cli.py",
-    "talos_stacks/simulator/lab/exec.py",
-}
-"""The modules that define or install the aliases, and a generator that only developers run."""
+EXEMPT = {"talos_stacks/clients/talos/proto/__main__.py"}
+"""A generator that only developers run."""
 ALLOWED = {
     "components/runtime/interruption.py": "run `pulumi up` again",
     "talos_stacks/cli/commands/import_/pulumi.py": "`pulumi refresh` and `pulumi up`",
@@ -55,8 +49,6 @@ def test_templates_and_stack_files_advise_only_talos_stacks(pattern: str) -> Non
     assert lines and list(filter(ADVICE.search, lines)) == []
 
 
-@pytest.mark.parametrize(
-    "text", ["make setup", "run `make up`", "To retry: make rehearse", "talos-stacks-lab run", "`pulumi up --refresh`"]
-)
+@pytest.mark.parametrize("text", ["make setup", "run `make lab`", "To retry: make lab-down", "`pulumi up --refresh`"])
 def test_advice_is_detected(text: str) -> None:
     assert ADVICE.search(text)

@@ -94,11 +94,7 @@ def test_entry_scripts_import_only_the_program():
 
 def test_code_for_real_stacks_never_starts_the_simulator():
     real = set(files("components", "talos_stacks")) - set(files("talos_stacks.simulator"))
-    entry_points = {
-        ROOT / "talos_stacks" / name
-        for name in ("__init__.py", "cli/commands/lab.py", "deprecated/names.py", "deprecated/shims.py")
-    }
-    assert set(filter(mentions_simulator, real)) == entry_points
+    assert set(filter(mentions_simulator, real)) == {ROOT / "talos_stacks/cli/commands/lab.py"}
 
 
 def called_classes(path):

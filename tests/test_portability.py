@@ -21,7 +21,6 @@ GNU_OR_BASH_4 = re.compile(
     r"|\b(cp|mv|rm|ln|mkdir|sed|grep) --\w|\$\{\w+(,,|\^\^|@\w)|&>>|\|&|\bsed .*\\t|\.ONESHELL|\$\(file "
 )
 SCRIPTS = (
-    "stacks.mk",
     "pipelines/run",
     "provider/pulumi-resource-talos-lifecycle",
     "talos_stacks/cli/commands/new/project/Makefile",

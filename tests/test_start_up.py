@@ -20,8 +20,8 @@ ENTRY_POINTS = {
     "talos-stacks render": (COMMAND.format("render"), RENDERING),
     "talos-stacks preview": (COMMAND.format("preview"), RENDERING),
     "talos-stacks status": (COMMAND.format("status"), set()),
-    "talos-stacks-pulumi": ("import talos_stacks.cli.commands.pulumi", set()),
-    "talos-stacks-lab": ("import talos_stacks.simulator.cli", {*RENDERING, "grpclib"}),
+    "talos-stacks pulumi": ("import talos_stacks.cli.commands.pulumi", set()),
+    "talos-stacks lab": ("import talos_stacks.simulator.commands", {*RENDERING, "grpclib"}),
     "provider": ("import talos_stacks.engine.plugin.server", {"grpc", "pulumi", "yaml"}),
     "program": ("import talos_stacks.components.stack", {*RENDERING, "grpc", "grpclib", "pulumi", "pulumiverse_talos"}),
     "program on OpenStack": (
@@ -41,7 +41,7 @@ def test_entry_point_imports_no_other_slow_library(code: str, expected: set[str]
 @pytest.mark.parametrize("arguments", [[], ["--help"], ["--help-all"], ["stauts"], ["--stack", "lab", "up"]], ids=str)
 def test_help_and_typing_errors_import_no_command(arguments):
     report = "import atexit, sys; atexit.register(lambda: print('MODULES', *sys.modules))"
-    command = [sys.executable, "-c", f"{report}; import talos_stacks; talos_stacks.command()", *arguments]
+    command = [sys.executable, "-c", f"{report}; from talos_stacks.cli.__main__ import main; main()", *arguments]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     printed, _, modules = result.stdout.partition("MODULES")
     assert "talos-stacks --help" in printed + result.stderr or "COMMAND --help" in printed

@@ -4,7 +4,7 @@ import pulumi
 
 from talos_stacks.lifecycle.updates.differences import comparable_configs
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup, cause_finder
 from talos_stacks.machineconfig.value_changes import (
     ValueChange,

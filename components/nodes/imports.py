@@ -9,7 +9,6 @@ import pulumi
 from talos_stacks.core import tokens
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.state import Resource, StateIndex, StateResource
-from talos_stacks.state.inputs import diff_inputs as diff_inputs  # a released name
 
 from .inputs import changed_inputs
 from .rejections import Rejections

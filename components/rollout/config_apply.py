@@ -6,11 +6,11 @@ from talos_stacks.lifecycle.health import vip
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import StepKind
+from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machineconfig.network_changes import can_break_connections
-from talos_stacks.state.deployed import ConfigImages
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import config_in

@@ -10,7 +10,8 @@ from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.core.trees import is_within
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.rollout.plan import StepKind
-from talos_stacks.machineconfig.impact import Effect, Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import Effect, effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import NETWORK_KINDS
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.releases.versions import parse_tag

@@ -12,7 +12,8 @@ from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.diff import parse_documents
-from talos_stacks.machineconfig.impact import Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import network_changes
 from talos_stacks.machinery.releases.versions import Contract, image_version
 from talos_stacks.topology import Node

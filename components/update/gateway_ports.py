@@ -19,9 +19,9 @@ async def open_gateway_ports(plan: RenderedStack) -> None:
     if not plan.topology.platform.gateway_addresses:
         return
     from talos_stacks.engine.engine import Engine  # these are slow to import
+    from talos_stacks.engine.errors import PulumiError
     from talos_stacks.engine.ports.port_forwards import gateway_type
     from talos_stacks.engine.ports.port_keeper import PortKeeper
-    from talos_stacks.engine.stack import PulumiError
     from talos_stacks.platforms.gateway import PortForwardError
 
     gateway = gateway_type(plan.topology)

@@ -52,8 +52,9 @@ jobs:
           key: talos-stacks-${{ runner.os }}-${{ hashFiles('requirements.txt', 'talos_stacks/engine/tools/*/go.sum', 'talos_stacks/simulator/tools/*/go.sum') }}
       # The lab runs in a network namespace, which only root can create on this runner by default.
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
+      - run: make setup
       # Deploy the target branch on simulated machines, then apply the pull request to it.
-      - run: exec make rehearse STACK="$STACK"
+      - run: exec .venv/bin/talos-stacks rehearse --stack "$STACK" --from-rev "$TARGET"
         env:
           STACK: ${{ matrix.stack }}
           TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd

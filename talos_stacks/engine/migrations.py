@@ -5,9 +5,10 @@ Pulumi rejects a migration that changes the state in any run with --save-plan, -
 """
 
 from talos_stacks.core.internal_variables import ONLY_STATE
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.preview import run_program
-from talos_stacks.engine.stack import PulumiError, PulumiStack, combined_output
+from talos_stacks.engine.stack import PulumiStack, combined_output
 
 
 def pending_changes(stack: PulumiStack) -> str:

@@ -3,7 +3,8 @@
 from collections.abc import Collection, Sequence
 
 from talos_stacks.core.internal_variables import UNREACHABLE_VMS
-from talos_stacks.engine.stack import PulumiError, PulumiStack, combined_output
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.stack import PulumiStack, combined_output
 from talos_stacks.state import StateIndex, urn_name
 from talos_stacks.state.host_outage import MANUAL
 

@@ -9,10 +9,12 @@ from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.progress import EventKind
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.flags import selects_resources
+from talos_stacks.engine.launcher import Result
 from talos_stacks.engine.offline_hosts import NO_ROUTE, next_steps
 from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
-from talos_stacks.engine.stack import PulumiError, PulumiStack, Result, parse_json
+from talos_stacks.engine.stack import PulumiStack, parse_json
 from talos_stacks.engine.stack_errors import DUPLICATE_ENTRY, explain_error
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateResource, urn_name, urn_type

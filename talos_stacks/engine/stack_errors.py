@@ -8,8 +8,8 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.engine.stack import NO_STACK as NO_STACK
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.stack import NO_STACK, PulumiStack
 from talos_stacks.engine.start_guards import logflow_error
 
 NOT_LOGGED_IN = re.compile("(?<!using access token from )PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)

@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.engine.stack import PulumiError, PulumiStack, project_folder
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.stack import PulumiStack, project_folder
 
 
 def save_copy(stack: PulumiStack, deployment: Mapping[str, Any]) -> Path:

@@ -17,8 +17,7 @@ from talos_stacks.machineconfig.immutable_fields import (
     immutable_changes,
     parse_pair,
 )
-from talos_stacks.machineconfig.impact_table import Impact as Impact
-from talos_stacks.machineconfig.impact_table import impact_of, impact_on_existing_volume, is_accepted_live
+from talos_stacks.machineconfig.impact_table import Impact, impact_of, impact_on_existing_volume, is_accepted_live
 from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size

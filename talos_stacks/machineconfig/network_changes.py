@@ -11,7 +11,8 @@ from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.firewall import RULE_KIND
 from talos_stacks.machineconfig.immutable_fields import parse_pair
-from talos_stacks.machineconfig.impact import Effect, Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import Effect, effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 from talos_stacks.machineconfig.link_settings import INTERFACES, link_settings
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents

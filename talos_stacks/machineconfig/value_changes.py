@@ -6,7 +6,8 @@ from dataclasses import dataclass, field, replace
 
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.diff import ComparableConfig, compare_for_display, find_renames, format_change
-from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.impact import Effect, effects, with_apply_mode
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.paths import ConfigPath, Documents
 from talos_stacks.machineconfig.provenance.lookup import Cause
 from talos_stacks.topology import Node, Topology

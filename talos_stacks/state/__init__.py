@@ -3,16 +3,5 @@
 The same format appears in ``pulumi stack export`` and in the state that Pulumi passes to a state migration.
 """
 
-from talos_stacks.state.deprecated import (
-    MEMBERSHIP_TYPE,
-    creation_error,
-    is_part_of_node,
-    machines_by_node,
-    of_type,
-    provider_inputs,
-    resource_kind,
-    resource_name,
-    update_error,
-)
 from talos_stacks.state.index import StateIndex
 from talos_stacks.state.resource import SIGNATURE_KEY, Resource, StateResource, is_secret, reveal, urn_name, urn_type

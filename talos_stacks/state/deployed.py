@@ -7,9 +7,7 @@ from typing import Any, NamedTuple
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
-from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
-from talos_stacks.machineconfig.config_images import differ_by_images_only
-from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
+from talos_stacks.machineconfig.config_images import ConfigImages, differ_by_images_only, kubernetes_images
 from talos_stacks.machinery import Bundle, ConfigError, Configuration, KeyPair
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.releases.versions import Contract

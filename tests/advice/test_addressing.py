@@ -26,7 +26,6 @@ RAW_OUTPUT = {
     "talos_stacks/cli/commands/login/kubectl.py": "The output of kubectl",
     "talos_stacks/cli/output/terminal.py": "Data, which must stay as it is",
     "talos_stacks/clients/talos/proto/__main__.py": "A generator for developers",
-    "talos_stacks/deprecated/modules.py": "The new name of a program",
     "talos_stacks/engine/plugin/process.py": "The port of the plugin protocol",
     "talos_stacks/project/install_packages.py": "An error of pip",
     "talos_stacks/engine/command.py": "Help",

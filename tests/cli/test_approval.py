@@ -1,6 +1,5 @@
 """The approval of plans on GitHub: the workflow's conditions, and `talos-stacks approval` with a fake of the API."""
 
-import hashlib
 import json
 import re
 from pathlib import Path
@@ -66,12 +65,6 @@ def test_newer_commit_invalidates_the_plans(run: Run, actions: Actions) -> None:
 def test_plans_are_not_applied_twice(run: Run, actions: Actions, fake_pulumi: Path) -> None:
     (fake_pulumi / "stack").write_text(json.dumps(STATE).replace("1", "2"))
     assert "a state has changed since these plans were made" in fetch(run, actions.plan)
-
-
-def test_id_with_a_digest_of_the_whole_states_is_still_accepted(run: Run, actions: Actions) -> None:
-    states = json.dumps({"prod": STATE["deployment"]["resources"]}, sort_keys=True)
-    actions.plan = f"{PLANNING}-1-{hashlib.sha256(states.encode()).hexdigest()[:12]}"
-    assert fetch(run, actions.plan) == ""
 
 
 def test_approval_from_another_branch_is_rejected(run: Run, actions: Actions, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -92,9 +92,6 @@ def test_json_finding_has_all_keys(checkout: Path, run: Run) -> None:
         "value": "true",
         "message": PROBLEM,
         "hint": HINT,
-        "rule": finding["check"],
-        "cure": finding["hint"],
-        "remedy": finding["hint"],
     }
 
 
@@ -213,7 +210,7 @@ def test_json_lists_all_nodes_and_includes_warnings(checkout: Path, run: Run) ->
     ]
     (warning,) = json.loads(out)["warnings"]
     assert warning["stack"] == "lab" and warning["path"] == "secrets.importFrom" and warning["nodes"] == []
-    assert warning["cure"] in err and code == 2
+    assert warning["hint"] in err and code == 2
 
 
 def test_missing_secret_used_by_a_patch_is_reported(checkout: Path, run: Run) -> None:

@@ -21,12 +21,13 @@ from talos_stacks.clients import scaleway
 from talos_stacks.core import tokens
 from talos_stacks.engine import command, update_preview
 from talos_stacks.engine.destroy import checks
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.engine.provider_credentials import credentials, platform_access
 from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
 from talos_stacks.engine.recovery import recover
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.openstack import orphans
 from talos_stacks.simulator.cloud import proxmox
 from talos_stacks.simulator.cloud.openstack import api as keystone

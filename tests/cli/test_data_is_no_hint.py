@@ -12,7 +12,7 @@ from talos_stacks.core.console.hints import hints_for
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.internal_variables import LAB_PREFIX
 from talos_stacks.findings import show
-from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, format_value_change
 
 TEXT = "run `talos-stacks status` first"

@@ -45,7 +45,7 @@ def offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 def diagnose(run: Run, *arguments: str) -> dict[str, Any]:
     code, out, _ = run("doctor", "--output", "json", *arguments)
     assert code == 2
-    return {item["what"]: item for item in json.loads(out)}
+    return {item["name"]: item for item in json.loads(out)}
 
 
 def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
@@ -58,17 +58,14 @@ def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
     )
     assert_pinned_keys("doctor", list(results.values()))
     assert results["engine"]["state"] == "good"
-    assert results["backend"]["state"] == "bad" and "login s3://BUCKET`" in results["backend"]["cure"]
+    assert results["backend"]["state"] == "bad" and "login s3://BUCKET`" in results["backend"]["hint"]
     assert results["program"] == {
         "name": "program",
-        "what": "program",
         "state": "bad",
         "message": f"{checkout} has no .venv, which Pulumi runs the program in",
-        "says": f"{checkout} has no .venv, which Pulumi runs the program in",
         "hint": "talos-stacks update",
-        "cure": "talos-stacks update",
     }
-    assert results["image factory"]["says"] == "cannot reach https://factory.talos.dev: no route"
+    assert results["image factory"]["message"] == "cannot reach https://factory.talos.dev: no route"
 
 
 def test_local_state_of_a_lab_needs_no_other_backend(checkout, tmp_path, monkeypatch):
@@ -85,9 +82,9 @@ def test_missing_stack_is_reported_once(
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: True)
     results = diagnose(run)  # the only stack needs no --stack
-    assert results["backend"]["state"] == "notice" and "is local to this machine" in results["backend"]["says"]
-    assert results["stack"]["state"] == "bad" and results["stack"]["cure"].endswith(" stack init lab")
-    assert "secrets" not in results and results["machines"]["says"] == "all 5 are reachable"
+    assert results["backend"]["state"] == "notice" and "is local to this machine" in results["backend"]["message"]
+    assert results["stack"]["state"] == "bad" and results["stack"]["hint"].endswith(" stack init lab")
+    assert "secrets" not in results and results["machines"]["message"] == "all 5 are reachable"
 
 
 @pytest.mark.parametrize(("code", "severity"), [(0, Severity.PASSED), (1, Severity.WARNING)])

@@ -10,7 +10,8 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.cli.commands.etcd import restore
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.content import Member, fingerprints, format_cas
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile

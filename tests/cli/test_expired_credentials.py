@@ -16,6 +16,7 @@ from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.core import tokens
 from talos_stacks.engine.destroy.checks import require_access
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.plugin import plugin
 from talos_stacks.engine.provider_credentials.credential_copies import (
     StackCredentials,
@@ -24,7 +25,6 @@ from talos_stacks.engine.provider_credentials.credential_copies import (
     with_inputs,
 )
 from talos_stacks.engine.provider_credentials.credentials import find_outdated
-from talos_stacks.engine.stack import PulumiError
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.machinery.pki import generate_talos_ca

@@ -14,8 +14,8 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.kubeadm import finish
-from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.cli.main import main
+from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.migration.kubeadm.leftovers import NODES, PROXY, TOKENS
@@ -233,7 +233,7 @@ def test_trusted_key_copies_are_reported_by_path_only(cluster: Cluster, run: Run
         (tmp_path / name).write_text(text)
     code, out, _ = run("kubeadm", "finish", str(tmp_path / "pki"), "--stack", "lab", "--output", "json")
     assert_pinned_keys("kubeadm finish", json.loads(out))
-    descriptions = [item["what"] for item in json.loads(out) if str(tmp_path) in item["what"]]
+    descriptions = [item["message"] for item in json.loads(out) if str(tmp_path) in item["message"]]
     assert code == 2 and [item.partition(" until ")[0] for item in descriptions] == [
         f"{tmp_path}/pki/admin.conf is a kubeconfig that gives access to the cluster",
         f"{tmp_path}/pki/ca.key is the Kubernetes CA key",

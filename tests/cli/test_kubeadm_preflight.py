@@ -56,7 +56,6 @@ def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
         "value": None,
         "message": "allows no eviction: healthy pods: 3, required: 3",
         "hint": "unless its operator relaxes it after a cordon, allow one disruption, or add a replica",
-        "cure": "unless its operator relaxes it after a cordon, allow one disruption, or add a replica",
     }
 
 

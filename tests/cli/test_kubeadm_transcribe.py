@@ -184,7 +184,6 @@ def test_json_has_the_report_and_the_files(checkout: Path, run: Run) -> None:
             "value": "/a.crt",
             "message": "/a.crt is a host path that does not exist on Talos",
             "hint": hint,
-            "cure": hint,
         }
     ]
     assert result["carried"][-1] == {

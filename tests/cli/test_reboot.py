@@ -10,9 +10,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.engine.lock_holders import LockHolder
+from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_lock import hold_stack_lock
 from talos_stacks.engine.statefiles import lock_folder

@@ -89,7 +89,7 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands, monke
     for row in rows.values():
         assert None not in row.values(), row
         assert (row["version"], row["stage"], row["ready"], row["time"]) == (TALOS, "running", True, True)
-        assert (row["kubernetesReady"], row["cordoned"], row["configuration"]) == (True, False, "in step")
+        assert (row["kubernetesReady"], row["cordoned"], row["configState"]) == (True, False, "applied")
         assert row["configState"] == "applied"
         assert row["kubelet"] == KUBERNETES and row["certificateUntil"] > "2026"
     assert sorted(rows[name]["etcd"] for name in ("cp1", "cp2", "cp3")) == ["leader", "voter", "voter"]
@@ -171,14 +171,14 @@ async def test_staged_config_is_distinguished_from_manual_edit(commands: Command
     await lab.apply(lab.named("w1"), changed, mode=ApplyConfigurationRequest.STAGED)
     try:
         result = await commands.json("status", code=2)
-        assert {row["name"]: row["configuration"] for row in result["nodes"]}["w1"] == "differs"
+        assert {row["name"]: row["configState"] for row in result["nodes"]}["w1"] == "differs"
         assert "was changed outside Pulumi" in str(result["findings"])
         holders.append(LockHolder("ci-runner", 1, ""))
         assert "while an update is running" in str((await commands.json("status", code=2))["findings"])
         applied = state.read(None).configurations  # type: ignore[arg-type]
         before, applied["w1"] = applied["w1"], changed  # type: ignore[index]
         result = await commands.json("status", code=2)
-        assert {row["name"]: row["configuration"] for row in result["nodes"]}["w1"] == "staged"
+        assert {row["name"]: row["configState"] for row in result["nodes"]}["w1"] == "staged"
         assert "w1: its machine config is staged, and takes effect at the next reboot" in result["findings"]
     finally:
         await lab.apply(lab.named("w1"), configuration(lab, "w1"), mode=ApplyConfigurationRequest.NO_REBOOT)
@@ -189,7 +189,7 @@ async def test_powered_off_node_is_unknown_and_others_are_reported(commands: Com
     await commands.lab.named("w1").power_off()
     result = await commands.json("status", code=2)
     row = next(row for row in result["nodes"] if row["name"] == "w1")
-    assert (row["version"], row["stage"], row["configuration"], row["time"]) == (None, None, None, None)
+    assert (row["version"], row["stage"], row["configState"], row["time"]) == (None, None, None, None)
     assert any(line.startswith("w1 is unknown: no connection to ") for line in result["findings"])
     assert not any(line.startswith("cp") for line in result["findings"])
     _, out, _ = await commands.run("status")
@@ -211,7 +211,7 @@ async def test_reader_role_sees_everything_but_machine_configs(
 ) -> None:
     reader = await commands.write_talosconfig()
     result = await commands.json("status", "--talosconfig", str(reader), code=2)
-    assert {row["configuration"] for row in result["nodes"]} == {None}
+    assert {row["configState"] for row in result["nodes"]} == {None}
     assert {row["stage"] for row in result["nodes"]} == {"running"}
     assert result["findings"] == [] and result["cluster"]["endpointAnswers"] is None
     _, out, _ = await commands.run("status", "--talosconfig", str(reader))
@@ -234,4 +234,4 @@ async def test_status_works_despite_errors_in_the_files(
     (commands.folder / "patches/all/99-fault.yaml.j2").write_text(text)
     result = await commands.json("status", code=2)
     assert any(line.startswith("the files have errors") for line in result["findings"])
-    assert {row["configuration"] for row in result["nodes"]} == {"in step"}
+    assert {row["configState"] for row in result["nodes"]} == {"applied"}

@@ -18,9 +18,10 @@ from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.processes import current_user
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.state import SIGNATURE_KEY, StateIndex
 from talos_stacks.state.erasures import erasure_key

@@ -94,8 +94,7 @@ def test_update_from_another_version_names_the_changelog(update: Update, run: Ru
     changelog = Path(out.partition(f"what changed from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
     assert not changelog.is_absolute() and (tmp_path / "project" / changelog).read_text().startswith("# Changelog")
     notes = tmp_path / "project" / out.partition(f"upgrade notes up to {VERSION}: ")[2].splitlines()[0]
-    assert "](archive.md)" in notes.read_text()
-    assert "\n## From 0.1.0 to 0.2.0\n" in notes.with_name("archive.md").read_text()
+    assert notes.read_text().startswith("# Upgrade notes")
     assert_documented("project-update", out)
 
 
@@ -152,7 +151,7 @@ def test_conflict_leaves_patches_alone_until_it_is_resolved(update: Update, tmp_
     assert code == 2 and "conflict: patches/ keeps its copies" in out and "[firewall-locks-out]" in out
     assert "undo your changes to the copies" in out
     assert (configs(project), own_patches(project)) == (before, patches)
-    assert (project / "stacks.mk").exists() and update()[0] == 2
+    assert not (project / "stacks.mk").exists() and update()[0] == 2
     firewall.write_bytes(released_files("98bf0404")["patches/all/29-firewall.yaml.j2"])
     assert update("--yes")[0] == 0 and own_patches(project) == set()
 
@@ -233,7 +232,7 @@ def test_lock_file_identifies_the_files_of_another_release(update, run, tmp_path
     assert "the built-in patches/controlplane/50-etcd.yaml.j2 has changed; it applies to lab-controlplane-01" in out
     files = read_files(project)
     assert all(files[name] == content for name, content in release_files.project_files().items())
-    assert not (project / "docs/moved").exists() and own_patches(project) == set()
+    assert "stacks.mk" not in files and not (project / "docs/moved").exists() and own_patches(project) == set()
 
 
 @pytest.mark.parametrize(

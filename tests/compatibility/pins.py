@@ -1,4 +1,4 @@
-"""The pinned names in ``pinned/``: one per line, and only ever added."""
+"""The pinned names in ``pinned/``: one per line. ``surface`` says which of them may be removed."""
 
 from pathlib import Path
 
@@ -11,7 +11,11 @@ def pinned(kind):
 
 
 def add_pins(kind, names):
-    (FOLDER / f"{kind}.txt").write_text("".join(f"{name}\n" for name in sorted(pinned(kind) | set(names))))
+    write_pins(kind, pinned(kind) | set(names))
+
+
+def write_pins(kind, names):
+    (FOLDER / f"{kind}.txt").write_text("".join(f"{name}\n" for name in sorted(set(names))))
 
 
 def json_keys(value, path, is_name=str.isalpha):
@@ -35,4 +39,4 @@ def assert_pinned_keys(command, *outputs):
     expected = {key for key in pinned("live_json_keys") if key.rpartition(" ")[0] == command}
     assert expected, f"no keys are pinned for {command}"
     missing = expected.difference(*(json_keys(output, f"{command} ", str.isalnum) for output in outputs))
-    assert not missing, f"keep the old key beside the new one: {sorted(missing)}"
+    assert not missing, f"give the upgrade step in the changelog, and remove these pins: {sorted(missing)}"

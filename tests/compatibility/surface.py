@@ -4,16 +4,15 @@ import argparse
 import contextlib
 import io
 import json
-import re
 import shutil
 import tempfile
 from pathlib import Path
 from unittest.mock import patch
 
 import yaml
+from talos_stacks.components.state.retained_components import BARE_METAL_NODE, MACHINE_CONFIG
 
 from components.state.previous import StateReader
-from components.state.retained_components import BARE_METAL_NODE, MACHINE_CONFIG
 from talos_stacks.cli.main import main, parser
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machinery import generate_secrets
@@ -45,11 +44,6 @@ def commands(command=None, path="talos-stacks"):
         for option in set(action.option_strings) - {"-h", "--help"}:
             yield f"{path} {option}"
             yield from (f"{path} {option} {choice}" for choice in action.choices or ())
-
-
-def make_targets():
-    text = (ROOT / "Makefile").read_text() + (ROOT / "stacks.mk").read_text()
-    return re.findall(r"^([a-z-]+):.*## ", text, re.M)
 
 
 def check_ids():
@@ -137,11 +131,7 @@ def json_output():
         yield from keys("check", "check", "--stack", "lab")
 
 
-SURFACES = {
-    "check_ids": check_ids,
-    "commands": commands,
-    "json_keys": json_output,
-    "make_targets": make_targets,
-    "stack_keys": stack_keys,
-    "urns": urns,
-}
+STORED = {"check_ids": check_ids, "stack_keys": stack_keys, "urns": urns}
+"""Users have these names in their files and states, so none is ever removed."""
+SNAPSHOTS = {"commands": commands, "json_keys": json_output}
+"""A change may remove one of these names, if the changelog gives the upgrade step."""

@@ -1,4 +1,4 @@
-"""A name that users rely on may be added, and is never removed."""
+"""A name that users have stored is never removed, and no command or JSON key changes unnoticed."""
 
 import pytest
 
@@ -6,14 +6,19 @@ from talos_stacks.machineconfig.templates.allowed_syntax import allowed_names
 from talos_stacks.topology import Disk
 from tests.compatibility import template_variables
 from tests.compatibility.pins import pinned
-from tests.compatibility.surface import SURFACES
+from tests.compatibility.surface import SNAPSHOTS, STORED
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("kind", SURFACES)
+@pytest.mark.parametrize("kind", SNAPSHOTS)
+def test_names_match_their_snapshot(kind):
+    assert set(SNAPSHOTS[kind]()) == pinned(kind), "run `make golden`; a removed name needs a step in the changelog"
+
+
+@pytest.mark.parametrize("kind", STORED)
 def test_pinned_names_exist_and_new_ones_are_pinned(kind):
-    current = set(SURFACES[kind]())
+    current = set(STORED[kind]())
     assert pinned(kind) - current == set(), "keep the old name beside the new one"
     assert current - pinned(kind) == set(), "pin the new names with `make golden`"
 

@@ -1,6 +1,8 @@
 """The stack files and patches of every release render the machine configs that the release rendered."""
 
 import json
+import shutil
+import subprocess
 from importlib.metadata import version
 from itertools import product
 
@@ -73,6 +75,52 @@ def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_up
     assert_renders_released_configs(project, "mine")
 
 
+@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10])
+def test_update_leaves_no_call_of_a_removed_command(release, tmp_path, capsys):
+    project = unpack(release, tmp_path) / "new"
+    shutil.copytree(project / "pipelines/github", project / ".github/workflows")
+    assert main(["update", "--project", str(project), "--yes"]) == 0
+    assert "no longer exists" not in capsys.readouterr().out
+    assert not (project / "stacks.mk").exists() and make_targets(project) == ["help", "setup"]
+    assert ".venv/bin/talos-stacks rehearse" in (project / ".github/workflows/validate.yml").read_text()
+
+
+def make_targets(project):
+    listing = subprocess.check_output(["make", "--silent", "help"], cwd=project, text=True)
+    return [line.split()[0] for line in listing.splitlines()]
+
+
+def append(path, text):
+    path.write_text(path.read_text() + text)
+
+
+def test_changed_makefile_loses_only_its_include(tmp_path):
+    project = unpack(FORMAT_10, tmp_path) / "new"
+    append(project / "Makefile", "ours: ## our own target\n\ttrue\n")
+    assert main(["update", "--project", str(project), "--yes"]) == 0
+    assert not (project / "stacks.mk").exists() and make_targets(project) == ["help", "setup", "check", "ours"]
+
+
+@pytest.mark.parametrize(("name", "text"), [("stacks.mk", "# ours\n"), ("Makefile", "-include ours.mk stacks.mk\n")])
+def test_aliases_stay_if_the_user_has_changed_or_included_them(name, text, tmp_path, capsys):
+    project = unpack(FORMAT_10, tmp_path) / "new"
+    append(project / name, text)
+    assert main(["update", "--project", str(project), "--yes"]) == 0
+    assert "stacks.mk:16: calls `talos-stacks-lab`, which no longer exists" in capsys.readouterr().out
+    assert "setup" in make_targets(project)
+
+
+def test_every_update_names_a_pipeline_that_calls_a_removed_target(tmp_path, capsys):
+    project = unpack(FORMAT_10, tmp_path) / "new"
+    (project / ".gitlab-ci.yml").write_text("job: # make up\n  script: make rehearse STACK=mine\n")
+    for _ in range(2):
+        assert main(["update", "--project", str(project), "--yes"]) == 0
+        assert ".gitlab-ci.yml:2: calls `make rehearse`, which no longer exists" in capsys.readouterr().out
+    append(project / "Makefile", "rehearse:\n\ttrue\n")
+    assert main(["update", "--project", str(project), "--yes"]) == 0
+    assert "no longer exists" not in capsys.readouterr().out
+
+
 def test_old_template_variables_warn_with_their_successor(format_1, capsys):
     assert main(["check", "--project", str(format_1), "--stack", "prod", "--without-secrets"]) == 0
     warnings = capsys.readouterr().err
@@ -88,13 +136,6 @@ def test_waiver_with_the_key_rule_waives_its_check(format_1, capsys):
         file.write("    waivers: [{ rule: worker-taint, reason: a controller removes it }]\n")
     assert main(check) == 0
     assert 'waivers[0].rule: is deprecated; rename it to "check"' in capsys.readouterr().err
-
-
-def test_check_rules_lists_the_checks(format_1, capsys):
-    assert main(["check", "--project", str(format_1), "--rules", "--output", "json"]) == 0
-    output = capsys.readouterr()
-    assert "worker-taint" in [entry["rule"] for entry in json.loads(output.out)]
-    assert "--rules is deprecated; use --list" in output.err
 
 
 def test_diff_reads_a_rendering_of_format_1(format_1, tmp_path):

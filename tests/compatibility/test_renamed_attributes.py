@@ -1,7 +1,5 @@
 """Attributes of the topology that have a new name in Python keep their name in templates."""
 
-import warnings
-
 import pytest
 
 from talos_stacks.machineconfig.templates.allowed_syntax import ATTRIBUTES
@@ -11,10 +9,7 @@ from tests.topology.stacks import cluster, clusters
 
 
 @pytest.mark.parametrize(("old", "new"), ATTRIBUTES.items())
-def test_old_name_warns_in_python_but_not_in_templates(old, new):
+def test_template_reads_the_attribute_by_its_old_name(old, new):
     for topology in map(load, map(cluster, clusters())):
         owner = topology if old == "move" else topology.platform
-        with pytest.warns(DeprecationWarning, match=f"use {new}"):
-            assert getattr(owner, old) == getattr(owner, new)
-        with warnings.catch_warnings(action="error"):
-            assert Sandbox().getattr(owner, old) == getattr(owner, new)
+        assert Sandbox().getattr(owner, old) == getattr(owner, new)

@@ -7,9 +7,9 @@ import pulumi
 import pytest
 from talos_stacks.components.state.previous import StateReader
 
+from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CHECK_DELETION
 from talos_stacks.platforms.trust import TRUST_PLATFORM, PlatformApi, check_platform_trust
-from talos_stacks.state import MEMBERSHIP_TYPE
 from talos_stacks.topology import load
 from tests.cli.doctor_platforms.support import diagnose, problems
 from tests.components.mocked import requests
@@ -57,7 +57,7 @@ def test_confirmation_names_the_url_and_the_missing_verification(
 def test_another_platform_needs_confirmation_but_a_new_stack_does_not(kind: str) -> None:
     topology = load(cluster(kind, NEW))
     assert not list(check_platform_trust(topology, [], {}))
-    assert list(check_platform_trust(topology, [{"type": MEMBERSHIP_TYPE}], {}))
+    assert list(check_platform_trust(topology, [{"type": tokens.MEMBERSHIP}], {}))
 
 
 def test_program_stops_before_it_creates_a_provider(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:

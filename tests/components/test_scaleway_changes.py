@@ -13,7 +13,6 @@ import pytest
 
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.clients.scaleway.gateway import Gateway
-from talos_stacks.state import resource_kind
 from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
@@ -21,6 +20,7 @@ from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 from tests.engine.recovery.interrupted import InterruptedStack, delete_orphan
 from tests.simulator.scaleway_api import LabApi, answer_with
+from tests.state_entries import resource_kind
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,8 @@ import yaml
 from talos_stacks.core.trees import is_within
 from talos_stacks.machineconfig import impact_table
 from talos_stacks.machineconfig.diff import compare, parse_documents
-from talos_stacks.machineconfig.impact import Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import left_after_revert
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.structure import DOCUMENTS

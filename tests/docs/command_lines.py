@@ -11,10 +11,9 @@ from functools import cache
 from pathlib import PurePosixPath
 
 from talos_stacks.cli import main
-from talos_stacks.simulator import cli as lab
-from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
+from tools.docs.cli import make_targets, pulumi_parsers
 
-TARGETS = make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES)
+TARGETS = make_targets()
 _SUBSTITUTION = re.compile(r"[$<]\(([^()]*)\)")
 _REDIRECTION = re.compile(r"(?<!\S)[<>]+ ?[\w~./-]+")
 _SEPARATORS = ("|", "||", "&&", ";")
@@ -22,7 +21,7 @@ _SEPARATORS = ("|", "||", "&&", ";")
 
 @cache
 def parsers() -> dict[str, argparse.ArgumentParser]:
-    return {"talos-stacks": main.parser(), "talos-stacks-lab": lab.parser()}
+    return {"talos-stacks": main.parser()}
 
 
 def commands(script: str) -> Iterator[list[str]]:
@@ -52,7 +51,9 @@ def unknown_targets(arguments: list[str]) -> list[str]:
 def script_errors(script: str) -> Iterator[str]:
     for program, *arguments in commands(script):
         error = ""
-        if program in parsers():
+        if program == "talos-stacks" and arguments[:1] == ["pulumi"] and arguments[1] in pulumi_parsers():
+            error = parse_error(pulumi_parsers()[arguments[1]], arguments[2:])
+        elif program in parsers():
             error = parse_error(parsers()[program], arguments)
         elif program == "make" and (targets := unknown_targets(arguments)):
             error = f"no target {targets}"

@@ -41,13 +41,14 @@ def test_commands_in_console_blocks_parse():
 
 
 def test_commands_in_running_text_exist():
-    assert [(page, span) for page in PAGES for span in code_spans(ROOT / page) if unknown_words(span)] == []
+    current = [page for page in PAGES if not page.lower().endswith("changelog.md")]  # it names removed commands
+    assert [(page, span) for page in current for span in code_spans(ROOT / page) if unknown_words(span)] == []
 
 
 def test_no_page_hint_or_pipeline_redirects_a_secret_to_a_file():
     """The shell would create a file that others can read, and that Git may commit."""
     names = [name for name in repository_files() if name.startswith(("talos_stacks/", "components/", "pipelines/"))]
-    texts = {name: (ROOT / name).read_text(errors="replace") for name in (*PAGES, *names, "stacks.mk")}
+    texts = {name: (ROOT / name).read_text(errors="replace") for name in (*PAGES, *names)}
     found = {name: _REDIRECTED_SECRET.search(text.replace("\\\n", "")) for name, text in texts.items()}
     assert {name: match[0] for name, match in found.items() if match} == {}
 
@@ -75,8 +76,8 @@ def test_readme_starts_with_the_lab_and_the_tests():
         "talos-stacks check --stacks prod",
         "cat file | .venv/bin/talos-stacks comment # lacks its argument",
         'eval "$(talos-stacks completion sh)"',
-        "talos-stacks-lab run demo -- talos-stacks state",
-        "talos-stacks-lab power demo cp-1 \\\n  reboot",
+        "talos-stacks lab run --stack demo -- talos-stacks state",
+        "talos-stacks lab power --stack demo cp-1 \\\n  reboot",
         "LAB_SPEED=1 make rehears STACK=demo",
     ],
 )

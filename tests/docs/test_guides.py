@@ -6,7 +6,7 @@ import pytest
 
 from tests.checkout import ROOT
 from tests.docs.pages import PAGES, blocks, code_spans
-from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
+from tools.docs.cli import make_targets
 
 GUIDES = [
     page
@@ -14,9 +14,9 @@ GUIDES = [
     if page.startswith(("docs/how-to/", "docs/tutorial/", "docs/index.md")) or page.endswith("README.md")
     if not page.startswith("tests/")
 ]
-TARGETS = make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES)
+TARGETS = make_targets()
 OTHER_COMMAND = re.compile(
-    rf"\bmake (?:{'|'.join(TARGETS)})(?![\w-])|\btalos-stacks-(?:lab|pulumi)\b|\.venv/bin/(?!activate)[\w-]+"
+    rf"\bmake (?:{'|'.join(TARGETS)})(?![\w-])|\.venv/bin/(?!activate)[\w-]+"
     r"|(?<![\w-])(?:STACK|TARGET|FORCE|RESTORE|SNAPSHOT|IDENTITY)=|(?<!talos-stacks )\bpulumi [a-z]+"
 )
 ALLOWED = {
@@ -47,9 +47,7 @@ def test_guide_uses_only_talos_stacks(page: str):
     assert {command for text in code for command in OTHER_COMMAND.findall(text)} == ALLOWED.get(page, set())
 
 
-@pytest.mark.parametrize(
-    "text", ["make up", "talos-stacks-lab run", ".venv/bin/talos-stacks", "FORCE=yes", "cat key | pulumi config set"]
-)
+@pytest.mark.parametrize("text", ["make lab", ".venv/bin/talos-stacks", "FORCE=yes", "cat key | pulumi config set"])
 def test_other_command_is_detected(text: str):
     assert OTHER_COMMAND.search(text)
 

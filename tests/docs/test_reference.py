@@ -9,7 +9,6 @@ from talos_stacks.migration.kubeadm import preflight
 from talos_stacks.topology.schema import stack_schema
 from tests.compatibility.surface import commands
 from tests.docs.pages import anchors
-from tools.docs.cli import PROJECT_MAKEFILES, make_targets
 from tools.docs.formatting import prose, table
 from tools.docs.pages import FOLDER, PAGES, page_text
 from tools.docs.python_api import PACKAGES, exports
@@ -58,11 +57,6 @@ def test_option_and_exit_code_of_several_subcommands_are_described_once():
 def test_python_page_has_every_public_name(package: str):
     section = (FOLDER / "python-api.md").read_text().partition(f"\n## {package}\n")[2].partition("\n## ")[0]
     assert exports(package).keys() - re.findall(r"`(\w+)[`(]", section) <= {"annotations"}
-
-
-def test_command_overview_has_every_project_target():
-    aliases = page_text("cli.md").partition("## Aliases")[2]
-    assert {name for name in make_targets(*PROJECT_MAKEFILES) if f"`make {name}" not in aliases} == {"help", "setup"}
 
 
 def test_checks_page_has_every_id_once():

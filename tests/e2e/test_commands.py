@@ -217,7 +217,7 @@ def test_status_reports_pending_change_and_unreachable_node(lab: Rehearsal) -> N
     result = run_cli(lab, "status", "--output", "json")
     report = json.loads(result.stdout)
     assert (result.returncode, report["findings"], report["todo"]) == (0, [], [])
-    assert {row["configuration"] for row in report["nodes"]} == {"in step"} and "kubeconfig" in str(report["cluster"])
+    assert {row["configState"] for row in report["nodes"]} == {"applied"} and "kubeconfig" in str(report["cluster"])
     assert all(None not in row.values() for row in report["nodes"])
     lab.patch("controlplane/70-own.yaml", SYSCTL_PATCH)
     with powered_off(lab, "lab-worker-02"):

@@ -11,9 +11,9 @@ import yaml
 from talos_stacks.simulator import control
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.terraform import without_marks
-from talos_stacks.state import machines_by_node
 from tests.e2e.support.killing import background_up, up_log
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal, kind_and_name, next_patch
+from tests.state_entries import machines_by_node
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]

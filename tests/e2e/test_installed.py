@@ -72,12 +72,12 @@ def test_new_project_is_rehearsed_without_patches_folder(
     project = tmp_path / "first"
     shutil.rmtree(project / "patches")
     try:
-        assert re.search(r"first is up", run(packages, "make", "rehearse", cwd=project))
-        in_lab = ("talos-stacks-lab", "run", "first", "--", "talos-stacks")
+        assert re.search(r"first is up", run(packages, "talos-stacks", "rehearse", cwd=project))
+        in_lab = ("talos-stacks", "lab", "run", "--", "talos-stacks")
         report = run(packages, *in_lab, "doctor", "--stack", "first", cwd=project)
         assert "✓ machines" in report and "all 2 " in report and "✓ stack" in report
     finally:
-        run(packages, "make", "lab-down", cwd=project)
+        run(packages, "talos-stacks", "lab", "down", cwd=project)
     assert not (project / ".lab/first").exists()
 
 
@@ -85,7 +85,7 @@ def test_project_from_a_git_url_pins_its_commit(git_url: Path, tmp_path: Path) -
     run(git_url, "talos-stacks", "new", "first", "--platform=bare-metal", *SET_OPTIONS, cwd=tmp_path)
     project = tmp_path / "first"
     assert re.search(r"^talos-stacks @ git\+file://\S+@[0-9a-f]{40}$", (project / "requirements.txt").read_text(), re.M)
-    assert run(git_url, "make", "--silent", "check", cwd=project).startswith("first: no findings")
+    assert run(git_url, "talos-stacks", "check", cwd=project).startswith("first: no findings")
 
 
 def test_fresh_clone_installs_the_release_that_created_it(wheel: Path, tmp_path: Path) -> None:
@@ -109,7 +109,7 @@ def test_update_moves_an_old_project_to_the_wheel(wheel: Path, tmp_path: Path) -
 def test_pulumi_new_copies_an_empty_project(wheel: Path, tmp_path: Path) -> None:
     run(wheel, "talos-stacks", "new", "template", "--empty", cwd=tmp_path)
     template = tmp_path / "template"
-    new = ("talos-stacks-pulumi", "new", str(template), "--dir", "copy", "--generate-only", "--yes")
+    new = ("talos-stacks", "pulumi", "new", str(template), "--dir", "copy", "--generate-only", "--yes")
     run(wheel, *new, cwd=tmp_path, PULUMI_HOME=str(tmp_path / "home"), PULUMI_BACKEND_URL=f"file://{tmp_path}")
     files = {path.relative_to(template) for path in template.rglob("*") if path.is_file()}
     assert files == {path.relative_to(tmp_path / "copy") for path in (tmp_path / "copy").rglob("*") if path.is_file()}

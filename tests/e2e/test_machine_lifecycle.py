@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.state import machines_by_node
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.limits import room_for
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster
+from tests.state_entries import machines_by_node
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 

@@ -260,8 +260,8 @@ def test_restore_rehearsal_reads_canary_from_snapshot(cluster: Rehearsal, kubeco
         sys.executable, "-m", "talos_stacks.simulator.rehearsal.canary", str(tmp_path / "kubeconfig")
     )
     cluster.down()
-    lab = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(cluster.project)]
-    command = [*lab, "restore", "lab", str(snapshot), "--identity", str(identity_file)]
+    lab = [sys.executable, "-m", "talos_stacks.cli", "rehearse", "--project", str(cluster.project)]
+    command = [*lab, "--stack", "lab", "--snapshot", str(snapshot), "--identity", str(identity_file)]
     environment = os.environ | {"LAB_HOME": str(cluster.run.home)}
     result = subprocess.run(command, cwd=CHECKOUT, env=environment, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr

@@ -31,13 +31,13 @@ def commit_project(rehearsal: Rehearsal) -> str:
 
 
 def rehearse(rehearsal: Rehearsal, *, fails: bool = False, target: str = "") -> str:
-    """Write the stack file, run what ``make rehearse`` runs, and return the output."""
+    """Write the stack file, run ``talos-stacks rehearse``, and return the output."""
     rehearsal.write()
-    lab = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(rehearsal.project)]
+    lab = [sys.executable, "-m", "talos_stacks.cli", "rehearse", "--project", str(rehearsal.project)]
     result = subprocess.run(
-        [*lab, "up", rehearsal.stack],
+        [*lab, "--stack", rehearsal.stack, "--from-rev", target],
         cwd=ROOT,
-        env=os.environ | {"LAB_HOME": str(rehearsal.run.home), "TARGET": target},
+        env=os.environ | {"LAB_HOME": str(rehearsal.run.home)},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,

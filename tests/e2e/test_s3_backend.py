@@ -90,7 +90,9 @@ def test_concurrent_update_is_rejected_and_the_first_succeeds(stored: Rehearsal)
         os.kill(pid, signal.SIGSTOP)
         try:
             output = stored.up(fails=True)
-            advice = stored.command("env", BACKEND, "talos-stacks-pulumi", "up", "--yes", "--stack", "lab", fails=True)
+            advice = stored.command(
+                "env", BACKEND, "talos-stacks", "pulumi", "up", "--yes", "--stack", "lab", fails=True
+            )
         finally:
             os.kill(pid, signal.SIGCONT)
         assert "currently locked by 1 lock" in output and f"(pid {pid})" in output

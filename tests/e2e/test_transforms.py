@@ -5,9 +5,9 @@ import json
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.state import machines_by_node
 from tests.e2e.support.rehearsal import first_json
 from tests.e2e.support.small import small_cluster
+from tests.state_entries import machines_by_node
 
 pytestmark = pytest.mark.stack
 

@@ -86,11 +86,10 @@ class Terminal:
 
 @pytest.fixture
 def terminal(tmp_path: Path) -> Iterator[Terminal]:
-    """A terminal in which `talos-stacks` is the installed wheel's, and `make` and the aliases fail."""
+    """A terminal in which `talos-stacks` is the installed wheel's, and `make` fails."""
     programs = install_wheel(tmp_path).parents[2] / "bin"
-    for name in ("make", "talos-stacks-lab", "talos-stacks-pulumi"):
-        (programs / name).write_text("#!/bin/sh\nexit 1\n")
-        (programs / name).chmod(0o755)
+    (programs / "make").write_text("#!/bin/sh\nexit 1\n")
+    (programs / "make").chmod(0o755)
     terminal = Terminal(tmp_path, programs)
     yield terminal
     if (terminal.directory / ".lab").exists():
@@ -101,7 +100,7 @@ def test_tutorial_works_as_written(terminal: Terminal) -> None:
     installation, creation, *steps = blocks(PAGE, "console", "yaml", "text")
     assert installation.text == "pipx install .\n", "the fixture installs the wheel instead"
     terminal.run(creation.text)
-    terminal.run("rm -r Makefile stacks.mk .venv")  # a fresh clone has no .venv either
+    terminal.run("rm -r Makefile .venv")  # a fresh clone has no .venv either
     output = ""
     for step in steps:
         if pressed := CTRL_C.match(step.text):

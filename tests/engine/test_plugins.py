@@ -16,8 +16,9 @@ from talos_stacks.cli.commands.new.files import write_project
 from talos_stacks.cli.deployed import pulumi as interactive
 from talos_stacks.engine import command, downloads
 from talos_stacks.engine.downloads import NO_ACQUISITION, prepare_downloads
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.shims import write_script
-from talos_stacks.engine.stack import PulumiError, run_pulumi
+from talos_stacks.engine.stack import run_pulumi
 from talos_stacks.engine.tools import PULUMI, ToolError, plugins, settings
 from talos_stacks.engine.tools.checksums import known_checksums
 from talos_stacks.engine.tools.plugins import PLUGINS, install_plugins, is_verified

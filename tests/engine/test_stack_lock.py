@@ -14,9 +14,9 @@ from talos_stacks.cli.deployed.outages import CommandLock
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import command as wrapper
 from talos_stacks.engine import state_store
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import current_holders
 from talos_stacks.engine.migrations import migrate
-from talos_stacks.engine.stack import PulumiError
 from tests.engine.lock_holders import UNUSED_PID
 
 

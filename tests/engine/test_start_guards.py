@@ -11,7 +11,8 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import command, stack
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.start_guards import is_preview
 
 STACK = PulumiStack(Path("pulumi"), "mine")

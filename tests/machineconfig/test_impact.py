@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig.diff import parse_documents
-from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_of_texts, with_apply_mode
+from talos_stacks.machineconfig.impact import Effect, effects, effects_of_texts, with_apply_mode
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config

@@ -4,7 +4,8 @@ import pytest
 
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.immutable_fields import immutable_changes
-from talos_stacks.machineconfig.impact import Impact, effects
+from talos_stacks.machineconfig.impact import effects
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import left_after_revert, reason_not_reverted
 
 

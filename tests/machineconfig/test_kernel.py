@@ -7,7 +7,8 @@ import pytest
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import generate_args
-from talos_stacks.machineconfig.impact import Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machinery import generate_configuration, generate_secrets, parse_configuration
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tests.machineconfig.stacks import IN_FIELDS, OLD, raw, write

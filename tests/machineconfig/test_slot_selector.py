@@ -3,7 +3,8 @@
 import pytest
 
 from talos_stacks.machineconfig.disk_settings import slot_expression
-from talos_stacks.machineconfig.impact import Impact, effects
+from talos_stacks.machineconfig.impact import effects
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.simulator.fake_providers.proxmoxve.power import describe_disks
 from talos_stacks.simulator.machine.hardware import Disk
 

@@ -7,10 +7,8 @@ from tests.checkout import ROOT
 
 PACKAGES = ("components", "talos_stacks")
 EXCLUDED = {
-    "components/deprecated.py": "It only keeps old names working.",
     "components/testing/": "It runs the program with mocks, and reaches no cluster.",
     "talos_stacks/cli/commands/cost.py": "It only prints an estimate.",
-    "talos_stacks/deprecated/": "It only keeps old names working.",
     "talos_stacks/machinery/": "Its tests compare it with Talos's own library.",
     "talos_stacks/simulator/": "It reaches no real cluster, and the contract tests hold it to recordings.",
 }

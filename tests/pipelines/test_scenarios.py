@@ -85,7 +85,7 @@ def test_plan_that_the_default_branch_has_left_behind_is_not_applied(
     Path("approval.py").write_text(
         "import sys\nfrom talos_stacks.cli.commands.approval import workflow_run\n"
         "from talos_stacks.cli.main import main\n"
-        "workflow_run.has_current_states = lambda *_: True\nsys.exit(main(sys.argv[1:]))"
+        "from unittest.mock import ANY\nworkflow_run.digest_states = lambda _: ANY\nsys.exit(main(sys.argv[1:]))"
     )
     stub_command(f'approval) exec {sys.executable} approval.py "$@" --stack prod --project . ;; up) touch applied ;;')
     origin = {"workflow_id": 1, "event": "push", "head_branch": "main", "head_sha": planned}

@@ -124,7 +124,7 @@ class Project:
     async def store_proxmox_token(self) -> None:
         """Make the token a secret of the stack. It goes through standard input, so no command line or log has it."""
         arguments = ("config", "set", "--secret", "proxmoxApiToken", *_PULUMI_OPTIONS)
-        await self._run("talos-stacks-pulumi", *arguments, stdin=self._settings.proxmox_token)
+        await self._run("talos-stacks", "pulumi", *arguments, stdin=self._settings.proxmox_token)
 
     def cluster(self) -> dict[str, Any]:
         return yaml.safe_load(self._stack_file.read_text())["config"][_CLUSTER_KEY]
@@ -151,7 +151,7 @@ class Project:
         return await self._run(str(pulumi), "up", "--yes", *_PULUMI_OPTIONS, check=check)
 
     async def pulumi(self, *arguments: str, check: bool = True, secret: bool = False) -> Result:
-        return await self._run("talos-stacks-pulumi", *arguments, *_PULUMI_OPTIONS, check=check, secret=secret)
+        return await self._run("talos-stacks", "pulumi", *arguments, *_PULUMI_OPTIONS, check=check, secret=secret)
 
     async def talos_stacks(self, *arguments: str, check: bool = True) -> Result:
         return await self._run("talos-stacks", *arguments, "--stack", STACK, check=check)

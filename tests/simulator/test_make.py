@@ -9,60 +9,20 @@ import pytest
 
 from tests.checkout import ROOT
 
-STACK_LIST = "available stacks: " + " ".join(sorted(path.name.split(".")[1] for path in ROOT.glob("Pulumi.*.yaml")))
-
 
 def make(*arguments: str) -> "subprocess.CompletedProcess[str]":
     environment = {name: value for name, value in os.environ.items() if name not in {"STACK", "MAKEFLAGS", "MAKELEVEL"}}
     return subprocess.run(["make", *arguments], cwd=ROOT, env=environment, capture_output=True, text=True, timeout=60)
 
 
-@pytest.mark.parametrize("target", ["preview", "up", "recover"])
-def test_real_stack_targets_require_an_existing_stack(target: str) -> None:
-    for arguments, message in [
-        ((target,), f"STACK is not set; run: make {target} STACK=NAME; {STACK_LIST}"),
-        ((target, "STACK=nosuch"), f"there is no stack nosuch (Pulumi.nosuch.yaml); {STACK_LIST}"),
-        ((target, "STACK=lab prod"), f"there is no stack lab prod (Pulumi.lab prod.yaml); {STACK_LIST}"),
-        ((target, "homelab"), f"STACK is not set; run: make {target} STACK=homelab; {STACK_LIST}"),
-    ]:
-        result = make(*arguments)
-        assert result.returncode != 0
-        assert result.stderr.splitlines()[0] == message
-        assert result.stdout == ""
-    commands = make("--dry-run", target, "STACK=homelab").stdout
-    assert f'talos-stacks {"pulumi preview" if target == "preview" else target} --stack "homelab"' in commands
-    assert "talos-stacks-lab" not in commands, "targets for real stacks do not use the lab"
-
-
-@pytest.mark.parametrize(
-    ("variable", "flag"),
-    [
-        ("PULUMI_SKIP_CONFIRMATIONS=true", " --yes"),
-        ("PULUMI_OPTION_YES=1", " --yes"),
-        ("PULUMI_SKIP_CONFIRMATIONS=0", ""),
-    ],
-)
-def test_make_up_is_confirmed_by_pulumis_variables(variable: str, flag: str) -> None:
-    assert f'talos-stacks up --stack "homelab"{flag}\n' in make("--dry-run", "up", "STACK=homelab", variable).stdout
-
-
-def test_force_accepts_only_yes() -> None:
-    result = make("recover", "STACK=homelab", "FORCE=no")
-    assert result.returncode != 0 and result.stderr.startswith("FORCE must be yes or unset\n")
-
-
-def test_make_lab_rejects_another_stack_and_rehearse_accepts_it() -> None:
+def test_make_lab_rejects_another_stack() -> None:
     result = make("lab", "STACK=homelab")
     assert result.returncode != 0
-    assert result.stderr.startswith("make lab is for the stack lab; for this one: make rehearse STACK=homelab\n")
-    assert "lab up lab\n" in make("--dry-run", "lab").stdout
-    assert 'lab up "homelab"\n' in make("--dry-run", "rehearse", "STACK=homelab").stdout
-    assert 'lab up "homelab" --verbose\n' in make("--dry-run", "rehearse", "STACK=homelab", "VERBOSE=yes").stdout
-    restore = make("--dry-run", "rehearse", "STACK=homelab", "SNAPSHOT=it.db.age", "IDENTITY=key").stdout
-    assert 'lab restore "homelab" "it.db.age" --identity "key"\n' in restore
+    assert "is for the stack lab; for this one: .venv/bin/talos-stacks rehearse --stack homelab\n" in result.stderr
+    assert "talos-stacks rehearse --stack lab\n" in make("--dry-run", "lab").stdout
 
 
-@pytest.mark.parametrize("target", ["lab", "rehearse", "lab-shell", "lab-status", "lab-down"])
+@pytest.mark.parametrize("target", ["lab", "lab-shell", "lab-status", "lab-down"])
 def test_stack_passed_as_a_target_is_rejected(target: str) -> None:
     result = make(target, "homelab")
     assert result.returncode != 0 and result.stdout == ""
@@ -70,12 +30,12 @@ def test_stack_passed_as_a_target_is_rejected(target: str) -> None:
 
 
 def test_make_lab_ends_with_its_total_time() -> None:
-    result = make("lab", "--assume-old=runtime", "LAB=echo", f"STARTED={int(time.time()) - 600}")
-    assert re.fullmatch(r"up lab\n==> make lab took 10 min \d+ s in all\n", result.stdout)
+    result = make("lab", "--assume-old=runtime", "TALOS_STACKS=echo", f"STARTED={int(time.time()) - 600}")
+    assert re.fullmatch(r"rehearse --stack lab\n==> make lab took 10 min \d+ s in all\n", result.stdout)
 
 
 def test_stack_name_is_quoted() -> None:
-    assert 'lab down "My Stack"\n' in make("--dry-run", "lab-down", "STACK=My Stack").stdout
+    assert 'lab down --stack "My Stack"\n' in make("--dry-run", "lab-down", "STACK=My Stack").stdout
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,6 @@ import re
 
 import pytest
 
-from talos_stacks.state import deprecated
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow
@@ -28,7 +27,7 @@ OTHER_FORMATS = (
 def source_nodes():
     for file in (*ROOT.glob("components/**/*.py"), *ROOT.glob("talos_stacks/**/*.py")):
         name = file.relative_to(ROOT).as_posix()
-        if not name.startswith(("talos_stacks/state/", "talos_stacks/deprecated/")):
+        if not name.startswith("talos_stacks/state/"):
             yield from ((name, node) for node in ast.walk(ast.parse(file.read_text())))
 
 
@@ -36,17 +35,10 @@ def violation(name, node):
     match node:
         case ast.Subscript(slice=ast.Constant(key)) | ast.Call(ast.Attribute(attr="get"), [ast.Constant(key), *_]):
             return key in ENTRY_KEYS and not name.startswith(OTHER_FORMATS) and f"use StateResource for {key}"
-        case ast.ImportFrom("talos_stacks.state", aliases):
-            old = {alias.name for alias in aliases if not alias.asname} & {"MEMBERSHIP_TYPE", *functions_of(deprecated)}
-            return old and f"use StateIndex instead of {old}"
         case ast.Constant(str(text)):
             is_token = re.fullmatch(r"(talos(-stacks|-lifecycle)?|pulumi):[\w/-]+:[A-Z]\w+", text)
             return is_token and f"take {text} from core.tokens"
     return None
-
-
-def functions_of(module):
-    return [name for name, value in vars(module).items() if getattr(value, "__module__", "") == module.__name__]
 
 
 def test_only_the_model_decodes_entries_and_spells_type_tokens():

@@ -1,6 +1,6 @@
 """Reading the deployed cluster from the Pulumi state."""
 
-from talos_stacks.state.deployed import ConfigImages
+from talos_stacks.machineconfig.config_images import ConfigImages
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 
 

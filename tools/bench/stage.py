@@ -60,11 +60,11 @@ class BenchLab:
 
     def start(self) -> None:
         """Start the simulator and create an empty stack."""
-        self._lab("start", topologies.STACK)
+        self._lab("start")
 
     def add(self, stacks: Sequence[str]) -> None:
         """Start the simulator with the machines of other stacks of the project too."""
-        self._lab("add", topologies.STACK, *stacks)
+        self._lab("add", *stacks)
 
     def rewrite(self) -> None:
         """Rewrite the stack file after a change to ``topology``, and reload it in the lab."""
@@ -73,18 +73,18 @@ class BenchLab:
 
     def down(self) -> None:
         """Stop the simulator and remove its files."""
-        self._lab("down", topologies.STACK)
+        self._lab("down")
 
     def output_of(self, *command: str) -> str:
         """Run a command in the project, inside the lab, and return its standard output."""
-        return self._lab("run", topologies.STACK, "--", *command)
+        return self._lab("run", "--", *command)
 
     def cpu_seconds(self, *command: str) -> float:
         """Return the CPU time of a command with Pulumi and its plugins, but without the simulator."""
         return float(self.output_of(sys.executable, "-P", cpu_time.__file__, *command).split()[-1])
 
     def preview(self, project: Path | None = None) -> Cost:
-        """Run a preview as `make preview` does."""
+        """Run a preview as `talos-stacks pulumi preview` does."""
         return self.pulumi("preview", *_QUIET, project=project, variables=WITHOUT_CHECKPOINTS)
 
     def up(self, variables: Mapping[str, str] | None = None) -> Cost:
@@ -113,13 +113,14 @@ class BenchLab:
         pid = self.run.settings().get("pid")
         return (int(pid),) if pid else ()
 
-    def _lab(self, *arguments: str) -> str:
-        command = [sys.executable, "-P", "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments]
+    def _lab(self, action: str, *arguments: str) -> str:
+        selection = ["--stack", topologies.STACK, "--project", str(self.project)]
+        command = [sys.executable, "-P", "-m", "talos_stacks.cli", "lab", action, *selection, *arguments]
         environment = os.environ | self._variables | {"PATH": self._path}
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         result = subprocess.run(command, cwd=self.project, env=environment, capture_output=True, text=True, check=False)
         if result.returncode:
-            raise processes.CommandError(f"lab {' '.join(arguments)}:\n{result.stdout}{result.stderr}")
+            raise processes.CommandError(f"lab {action} {' '.join(arguments)}:\n{result.stdout}{result.stderr}")
         return result.stdout
 
 

@@ -3,7 +3,8 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from components.changes import analysis
+from talos_stacks.components.changes import analysis
+
 from talos_stacks.lifecycle.inspection import effects
 from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, SCOPES, WARNING_CHECKS, docstring_summary
 from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS

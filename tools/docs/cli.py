@@ -12,15 +12,13 @@ from tools import ROOT
 from tools.docs.formatting import link_to, sentence, table
 from tools.docs.help_text import help_blocks, subcommands
 
-PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/commands/new/project/Makefile", ROOT / "stacks.mk")
-CHECKOUT_MAKEFILE = ROOT / "Makefile"
 _OVERVIEW = Path(__file__).with_name("cli.md.template")
 _SEE_OVERVIEW = "[Commands](cli.md) describes the common options and exit codes."
 
 
-def make_targets(*makefiles: Path) -> dict[str, str]:
+def make_targets() -> dict[str, str]:
     """Return the description of each target that ``make help`` lists."""
-    text = "".join(path.read_text(encoding="utf-8") for path in makefiles)
+    text = (ROOT / "Makefile").read_text(encoding="utf-8")
     return dict(re.findall(r"^([a-z-]+):.*## (.*)", text, re.MULTILINE))
 
 

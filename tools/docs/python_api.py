@@ -31,21 +31,10 @@ PACKAGES = {
 
 _INTRODUCTION = """# Python API
 
-The names on this page are public: later releases keep them, and keep accepting their arguments. Import each from the
-package in its heading. **Everything else is internal**, including the submodules of these packages, and can change in
-any release. To get started, see [Use talos-stacks as a library](../how-to/library.md).
-
-## Deprecated names
-
-Old names of the public API keep working, and so do the modules that earlier manuals named. Each use issues a
-`DeprecationWarning` that names the successor. To find them in your program, make the warning an error:
-
-```sh
-PYTHONWARNINGS=error::DeprecationWarning pulumi preview
-```
-
-An old top-level name, such as `topology`, needs `import talos_stacks` first. A module of your own with that name takes
-precedence. An old module forwards to its successor, so its internal names can still change."""
+The names on this page are public. If a release changes one, the [changelog](changelog.md) gives the upgrade step.
+Import each from the package in its heading. **Everything else is internal**, including the submodules of these
+packages, and can change in any release. To get started, see
+[Use talos-stacks as a library](../how-to/library.md)."""
 _TOPOLOGY_ARGUMENTS = """`TopologyArgs` describes a cluster in Python. Each mapping of the [stack file](stack-file.md)
 has a class whose name ends in `Args`, and whose arguments are the mapping's keys in snake_case. An argument's type
 annotation names the class that it takes:"""

@@ -5,6 +5,7 @@ from typing import get_args
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state.disk_tags import has_disk_tags
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, ScsiController, interface_of
@@ -12,7 +13,6 @@ from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, ScsiCont
 from ..imports import is_import_unfinished
 from . import positions
 from .deployed import deployed_vms
-from .disk_tags import has_disk_tags
 from .provider import settings_of, vm_of
 
 

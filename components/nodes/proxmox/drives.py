@@ -4,9 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from http import HTTPStatus
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
-from talos_stacks.clients.proxmox_vm import Drive as Drive  # a released name
-from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
-from talos_stacks.clients.proxmox_vm import drives_in as drives_in  # a released name
+from talos_stacks.clients.proxmox_vm import Drive, ObservedVm, drives_in, observe_vm
 
 from .disk_tags import WantedDisk
 from .observations import POLL_INTERVAL

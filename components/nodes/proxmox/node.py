@@ -10,8 +10,6 @@ from talos_stacks.topology.platforms.proxmox.settings import vm_tags
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, ReplacementRejected
 from . import devices
-from .ignored import TIMEOUT_INPUTS as TIMEOUT_INPUTS  # a released name
-from .ignored import UNMANAGED_INPUTS as UNMANAGED_INPUTS  # a released name
 from .ignored import ignored_inputs
 from .keys import input_keys
 from .migrations import DEFAULT_MIGRATION_SECONDS, MIGRATION_INPUTS

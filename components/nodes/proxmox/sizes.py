@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
+from talos_stacks.state.disk_tags import owned_disks
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.proxmox.settings import interface_of, key_of
 
 from ..base import OutputsLookup, ResizableDisk
-from .disk_tags import owned_disks
 from .provider import vm_of
 
 

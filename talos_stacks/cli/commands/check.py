@@ -27,7 +27,6 @@ from talos_stacks.cli.project.stack_order import check_stack_order
 from talos_stacks.cli.project.stackfile import IN_PROGRAM, StackFile, read
 from talos_stacks.cli.project.workflows import unguarded_workflows
 from talos_stacks.core.console.hints import address_hints_to
-from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, Location, format_path, join_names, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
@@ -95,14 +94,11 @@ def add(parsers: Parsers) -> None:
         help="the Git revision that is deployed; only warn about its findings if an update would accept them",
     )
     parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use in waivers")
-    parser.add_argument("--rules", action="store_true", help="deprecated alias of --list")
 
 
 def run(options: argparse.Namespace) -> int:
     """Check the selected stacks. Without --stack, also run the checks across stacks."""
-    if options.rules:
-        warn("--rules is deprecated; use --list")
-    if options.list or options.rules:
+    if options.list:
         return _list_checks(options)
     folder = resolve_project(options)
     with ExitStack() as cleanup:
@@ -149,12 +145,7 @@ def _with_stack_in_hints(result: StackResult) -> StackResult:
 
 def _list_checks(options: argparse.Namespace) -> int:
     if options.output == "json":
-        print_json(
-            [
-                with_deprecated_keys({"check": check, "description": text}, rule="check", says="description")
-                for check, text in CHECKS.items()
-            ]
-        )
+        print_json([{"check": check, "description": text} for check, text in CHECKS.items()])
         return 0
     width = max(map(len, CHECKS))
     for check, description in CHECKS.items():
@@ -284,7 +275,7 @@ def _format_count(count: int) -> str:
 def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
     """Return a finding as JSON. `nodes` is empty if the finding is not specific to a node."""
     location = finding.location
-    data = {
+    return {
         "stack": stack,
         "check": finding.check or None,
         "nodes": list(location.nodes),
@@ -295,4 +286,3 @@ def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
         "message": finding.message,
         "hint": finding.hint,
     }
-    return with_deprecated_keys(data, rule="check", cure="hint", remedy="hint")

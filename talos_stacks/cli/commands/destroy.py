@@ -83,7 +83,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Unprotect everything but a foundation's database and buckets, then run an intended `pulumi destroy`."""
-    with pulumi.as_cli_error():
+    with backend.as_cli_error():
         _destroy(deployed_stack(options), options)
     return 0
 

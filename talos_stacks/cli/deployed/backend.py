@@ -18,6 +18,8 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_errors
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.launcher import Result
 from talos_stacks.engine.passphrase import (
     PASSPHRASE,
     ask_for_passphrase,
@@ -25,7 +27,7 @@ from talos_stacks.engine.passphrase import (
     has_passphrase,
     reject_new_empty_passphrase,
 )
-from talos_stacks.engine.stack import PulumiError, PulumiStack, Result, is_cloud, parse_json, project_folder, run_pulumi
+from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud, parse_json, project_folder, run_pulumi
 from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool, find_tool
 from talos_stacks.engine.tools.settings import requires_pinned_pulumi
 from talos_stacks.findings import parse_path
@@ -44,7 +46,7 @@ _KNOWN_ERRORS = {
     stack_errors.CORRUPT_STATE: (
         "cannot be read, because its state is corrupt; `talos-stacks recover --stack {stack}` lists its backups"
     ),
-    stack_errors.NO_STACK: (
+    NO_STACK: (
         "does not exist in this backend; create it with `talos-stacks up --stack {stack}` only if it is new. If its"
         " cluster runs, switch backends with `talos-stacks pulumi login`, or get a lost state back with"
         " `talos-stacks recover --stack {stack}`"
@@ -230,7 +232,7 @@ def explain_failure(stack: StackRef, stderr: str) -> str:
 
 def _failure(stack: StackRef, stderr: str) -> CliError:
     message = _explain(qualify(stack.name), stderr) + labs.running_lab_hint(stack)
-    if not stack_errors.NO_STACK.search(stderr):
+    if not NO_STACK.search(stderr):
         return CliError(message)
     target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
     if elsewhere := stack_errors.explain_other_organization(target):

@@ -52,10 +52,11 @@ def reaching_nodes(stack: StackFile, topology: Topology) -> Iterator[None]:
     if not has_closed_ports(topology):
         yield
         return
-    from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack  # these are slow to import
+    from talos_stacks.cli.deployed.backend import as_cli_error
+    from talos_stacks.cli.deployed.pulumi import pulumi_stack
+    from talos_stacks.engine.errors import PulumiError
     from talos_stacks.engine.ports.port_access import open_ports
     from talos_stacks.engine.ports.port_forwards import Purpose
-    from talos_stacks.engine.stack import PulumiError
 
     ask_for_passphrase(stack.name, stack.folder)
     with as_cli_error(), ExitStack() as cleanup:

@@ -2,11 +2,12 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
+from talos_stacks.cli.deployed.backend import as_cli_error
+from talos_stacks.cli.deployed.pulumi import pulumi_stack
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.wrapping import keep_whole
-from talos_stacks.engine.stack import PulumiError
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.state import StateIndex
 from talos_stacks.state.host_outage import HostOutage, mark, marked_vms, unmark
 

@@ -7,9 +7,9 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
-from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile

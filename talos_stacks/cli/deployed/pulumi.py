@@ -5,8 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
-from talos_stacks.cli.deployed.backend import as_cli_error as as_cli_error
-from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
@@ -14,13 +13,14 @@ from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import migrations
 from talos_stacks.engine.command import NODE_COMMANDS
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.flags import flag_names
 from talos_stacks.engine.launcher import Launch, Runner
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access, port_forwards
 from talos_stacks.engine.ports.port_forwards import Purpose
-from talos_stacks.engine.stack import PulumiError, PulumiStack, prepare_launch
+from talos_stacks.engine.stack import PulumiStack, prepare_launch
 from talos_stacks.topology.node_ranges import mapping
 
 _NO_VARIABLES: Mapping[str, str] = {}

@@ -14,7 +14,7 @@ from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.release import installed_release
 
 _PTH = "talos-stacks-installation.pth"
-_COMMANDS = ("talos-stacks", "talos-stacks-lab", "talos-stacks-pulumi", "pulumi-resource-talos-lifecycle")
+_COMMANDS = ("talos-stacks", "pulumi-resource-talos-lifecycle")
 _PACKAGES = Path(f"lib/python{sys.version_info.major}.{sys.version_info.minor}/site-packages")
 
 

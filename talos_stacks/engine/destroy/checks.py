@@ -11,11 +11,12 @@ from talos_stacks.core.internal_variables import CHECK_DELETION
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.engine.erasure.vm_values import observed_machine, stored_machine
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.preview import run_program
 from talos_stacks.engine.provider_credentials.credential_copies import renewed_certificates
 from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
 from talos_stacks.engine.provider_credentials.platform_access import find_access_problem
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.direct_route import PortState, describe_missing_route, probe_routes

@@ -18,10 +18,11 @@ from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.destroy.resets import require_resets
 from talos_stacks.engine.destroy.snapshot import DestroySnapshot
 from talos_stacks.engine.engine import Engine
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.invocation import is_enabled, is_partial_update
 from talos_stacks.engine.ports import port_forwards
 from talos_stacks.engine.ports.port_keeper import PortKeeper
-from talos_stacks.engine.stack import PulumiError, PulumiStack, parse_json
+from talos_stacks.engine.stack import PulumiStack, parse_json
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError

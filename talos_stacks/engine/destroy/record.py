@@ -8,7 +8,8 @@ import asyncio
 from collections.abc import Mapping
 
 from talos_stacks.engine.engine import Engine
-from talos_stacks.engine.stack import PulumiError, PulumiStack, combined_output
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.stack import PulumiStack, combined_output
 
 TAG = "talos-stacks:destroy"
 CONFIGURED = "configured"

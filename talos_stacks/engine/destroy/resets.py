@@ -9,7 +9,8 @@ from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, RESET_CONTROL_PLANE
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.destroy.record import CONFIGURED, read_record, reset_node_in, write_record
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.direct_route import PortState, probe_routes

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS, stacks_with_open_ports
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.invocation import Invocation
 from talos_stacks.engine.launcher import Launch, Runner
 from talos_stacks.engine.lock_holders import ForeignLockError
@@ -22,7 +23,7 @@ from talos_stacks.engine.ports.port_forwards import (
 )
 from talos_stacks.engine.ports.port_keeper import PortKeeper, PortRequest
 from talos_stacks.engine.recovery.pending_operations import OrphanError
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.node import PortForwardMode

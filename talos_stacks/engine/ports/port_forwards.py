@@ -20,9 +20,10 @@ from typing import Any
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import write_message
 from talos_stacks.core.ports import TALOS_API_PORT, PortForward
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.ports import port_leases
 from talos_stacks.engine.ports.port_leases import Lease, LeaseKind, Leases, find_leases
-from talos_stacks.engine.stack import PulumiError, PulumiStack, project_folder
+from talos_stacks.engine.stack import PulumiStack, project_folder
 from talos_stacks.platforms.clients import UntrustedError
 from talos_stacks.platforms.gateway import Gateway, PortForwardError, as_forwards, configured_addresses
 from talos_stacks.platforms.openstack.gateway import OpenStackGateway

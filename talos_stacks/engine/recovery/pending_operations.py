@@ -7,8 +7,9 @@ from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
-from talos_stacks.engine.stack import PulumiError, PulumiStack, parse_json
+from talos_stacks.engine.stack import PulumiStack, parse_json
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex, StateResource
 

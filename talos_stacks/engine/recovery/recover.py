@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import (
     LockHolder,
     blocking_holders,
@@ -21,10 +22,8 @@ from talos_stacks.engine.recovery.pending_operations import (
     has_orphans,
     require_access_to_orphans,
 )
-from talos_stacks.engine.recovery.pending_operations import can_leave_orphan as can_leave_orphan  # a released name
-from talos_stacks.engine.recovery.pending_operations import clean_up_operation as clean_up_operation
-from talos_stacks.engine.stack import PulumiError, PulumiStack, combined_output, project_name
-from talos_stacks.engine.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
+from talos_stacks.engine.stack import NO_STACK, PulumiStack, combined_output, project_name
+from talos_stacks.engine.stack_errors import CORRUPT_STATE, LOCKED, explain_error
 from talos_stacks.engine.state_copy import save_copy
 from talos_stacks.engine.statefiles import SCHEME, StateFiles
 from talos_stacks.findings import join_names

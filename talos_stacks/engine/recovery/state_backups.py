@@ -11,7 +11,6 @@ from typing import Any
 
 from talos_stacks.clients.object_store import download_options
 from talos_stacks.engine.state_store import SCHEMES, list_files, open_store, read_file
-from talos_stacks.engine.state_store import BackendUnreadableError as BackendUnreadableError
 from talos_stacks.findings import plural
 from talos_stacks.project import PROJECT
 

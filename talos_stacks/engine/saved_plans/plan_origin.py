@@ -12,8 +12,9 @@ from pathlib import Path
 from typing import Self
 
 from talos_stacks.core import tokens
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.saved_plans.file_digests import digest_each_file
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.state import StateIndex

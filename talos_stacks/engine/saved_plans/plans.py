@@ -13,12 +13,13 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.engine.erasure.erasures import find_erasures
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import describe_lock
 from talos_stacks.engine.preview import PulumiPreview, run_preview
 from talos_stacks.engine.saved_plans.file_digests import digest_each_file
 from talos_stacks.engine.saved_plans.plan_origin import PlanOrigin
 from talos_stacks.engine.saved_plans.saved_erasures import save_erasures
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.update_preview import preview_update
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project

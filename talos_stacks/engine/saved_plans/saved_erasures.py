@@ -6,7 +6,7 @@ from dataclasses import asdict
 from pathlib import Path
 
 from talos_stacks.engine.erasure.erasures import Erasure
-from talos_stacks.engine.stack import PulumiError
+from talos_stacks.engine.errors import PulumiError
 
 _KEY = "talosStacksErasures"
 

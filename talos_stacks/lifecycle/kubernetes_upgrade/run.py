@@ -43,11 +43,12 @@ from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
-from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.machineconfig.impact import effect_of_image
 from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, read_version
+from talos_stacks.state.report.differences import Group
 
 
 class Gates:

@@ -6,10 +6,11 @@ from typing import Any
 
 from talos_stacks.lifecycle.inputs import NOT_STORED, ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.node.spec import HOLD, NodeInputs
-from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.machinery.releases.versions import read_version
+from talos_stacks.state.report.differences import Group
 
 
 @dataclass(frozen=True)

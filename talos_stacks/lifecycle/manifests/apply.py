@@ -13,8 +13,7 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, 
 from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.manifests.takeover import DesiredObject as DesiredObject
-from talos_stacks.lifecycle.manifests.takeover import Takeover, find_takeovers
+from talos_stacks.lifecycle.manifests.takeover import DesiredObject, Takeover, find_takeovers
 
 _WEBHOOK = re.compile(r'webhook "([^"]+)"')
 _IMMUTABLE = ("immutable", "cannot change", "may not change", "updates to")

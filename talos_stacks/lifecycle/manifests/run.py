@@ -16,7 +16,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.manifests import unverified
-from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome, describe_rejection
+from talos_stacks.lifecycle.manifests.apply import Applier, Outcome, describe_rejection
 from talos_stacks.lifecycle.manifests.desired import (
     DesiredManifests,
     Released,
@@ -25,6 +25,7 @@ from talos_stacks.lifecycle.manifests.desired import (
 )
 from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, BootstrapManifests, Manifests, is_synced
+from talos_stacks.lifecycle.manifests.takeover import DesiredObject
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.spec import is_skipped

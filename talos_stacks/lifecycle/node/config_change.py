@@ -15,7 +15,8 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
-from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
+from talos_stacks.machineconfig.impact import effects_of_texts, with_apply_mode
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machinery.releases.versions import Version, parse_tag
 
 

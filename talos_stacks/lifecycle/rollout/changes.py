@@ -8,7 +8,8 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig.config_images import differ_by_images_only, kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.immutable_fields import parse_pair
-from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.impact import Effect, effects, with_apply_mode
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.machinery.releases.versions import ImageRef, parse_tag

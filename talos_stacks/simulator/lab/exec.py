@@ -87,12 +87,6 @@ PLATFORM_PROVIDERS = frozenset({"lab", *(provider.package for provider in PROVID
 """Always fake, even with LAB_PLUGINS=real, because the real ones would contact real infrastructure."""
 FAKE_PROVIDERS = ("talos", *sorted(PLATFORM_PROVIDERS))
 """The packages in ``fake_providers``."""
-_COMMANDS = {
-    "talos-stacks": "talos_stacks.cli",
-    "talos-stacks-lab": "talos_stacks.simulator",
-    "talos-stacks-pulumi": "talos_stacks.cli.pulumi_alias",
-}
-"""The module of each command. They get wrappers: the virtualenv's ``bin`` on PATH would shadow the user's Python."""
 
 
 def uses_real_plugins() -> bool:
@@ -122,8 +116,8 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     shutil.rmtree(run.bin, ignore_errors=True)
     run.bin.mkdir()
     python = [sys.executable, "-P"]
-    for command, module in _COMMANDS.items():
-        write_script(run.bin / command, [*python, "-m", module])
+    # A wrapper, because the virtualenv's `bin` on PATH would shadow the user's Python.
+    write_script(run.bin / "talos-stacks", [*python, "-m", "talos_stacks.cli"])
     write_language_host(run.bin, pulumi)
     if not shutil.which("pulumi-resource-pulumi-python"):
         write_script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])

@@ -81,8 +81,6 @@ def check_ports_free(stack: StackFile) -> None:
 _START_TIMEOUT = 30.0  # seconds
 _KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up
 _MODULE = "talos_stacks.simulator.lab.simulation"
-_FORMER_MODULES = ("lab.world", "talos_stacks.simulator.simulation")
-"""The simulator's module in earlier releases, whose labs ``stop`` must still recognize."""
 
 Log = Callable[[str], None]
 """Prints one line of progress."""
@@ -300,9 +298,8 @@ def _launch_simulator(run: Run, timeout: float) -> None:
 
 
 def is_simulator(pid: int) -> bool:
-    """Return whether a process is a simulator of any release. The PID alone proves nothing, since PIDs are reused."""
-    command = processes.command_line(pid)
-    return any(f" -m {module} " in command for module in (_MODULE, *_FORMER_MODULES))
+    """Return whether a process is a simulator. The PID alone proves nothing, since PIDs are reused."""
+    return f" -m {_MODULE} " in processes.command_line(pid)
 
 
 def _has_simulator(run: Run) -> bool:

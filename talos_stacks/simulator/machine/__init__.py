@@ -15,6 +15,4 @@ from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Disk, Hardware, HardwareError
 from talos_stacks.simulator.machine.machine import SimulatedMachine
 
-Machine = SimulatedMachine  # a released name
-
-__all__ = ["Disk", "Hardware", "HardwareError", "Machine", "SimulatedMachine", "Simulation"]
+__all__ = ["Disk", "Hardware", "HardwareError", "SimulatedMachine", "Simulation"]

@@ -25,7 +25,7 @@ def test_example_stack_without_secrets_contacts_no_platform(stack, checkout, run
     monkeypatch.setattr(httpx.HTTPTransport, "handle_request", Mock(side_effect=OSError))
     monkeypatch.setattr(httpx, "AsyncClient", None)
     last = json.loads(run("doctor", "--stack", stack, "--output", "json")[1])[-1]
-    assert last["state"] == "notice" and last["says"].startswith("not checked: the stack has no ")
+    assert last["state"] == "notice" and last["message"].startswith("not checked: the stack has no ")
 
 
 def test_lab_does_not_contact_the_real_platform(monkeypatch):

@@ -9,7 +9,8 @@ import pytest
 from talos_stacks.machineconfig import PlanError
 from talos_stacks.machineconfig.contracts.patch_rewrite import both_forms, without_unused_form
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
-from talos_stacks.machineconfig.impact import FORMAT, Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import FORMAT, effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machinery.releases.versions import Contract
 from tests.cli.raise_contract.support import (
     MANY_FIELDS,

@@ -19,7 +19,6 @@ from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.simulator.fake_providers.proxmoxve.power import is_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from talos_stacks.state import resource_kind, resource_name
 from tests.components.mocked import adopted_server, run_program, standard_program
 from tests.components.platforms.cloud_api import cloud_api
 from tests.components.platforms.engine import Engine, Resource, Step
@@ -27,6 +26,7 @@ from tests.components.platforms.plugin import LocalPlugin
 from tests.components.platforms.sites import SECRETS, Site
 from tests.components.stored_state import reading
 from tests.simulator.proxmox_api import proxmox_api
+from tests.state_entries import resource_kind, resource_name
 
 
 class Deployment:

@@ -21,10 +21,10 @@ from pulumi.runtime.proto import provider_pb2 as proto
 from pulumi.runtime.proto import resource_pb2
 
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode, encode
-from talos_stacks.state import resource_kind, resource_name
 from tests.components.mocked import Mocks, RecordingMonitor, Request
 from tests.components.platforms.plugin import LocalPlugin, StepError
 from tests.components.platforms.sites import Site
+from tests.state_entries import resource_kind, resource_name
 
 _GUARDS = ("machine_plan", "direct", "erasures", "imports", "obstacles", "reboots", "replacements")
 

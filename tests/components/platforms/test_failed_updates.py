@@ -8,11 +8,11 @@ import pulumi
 import pytest
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.state import machines_by_node
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
+from tests.state_entries import machines_by_node
 
 pytestmark = pytest.mark.slow
 

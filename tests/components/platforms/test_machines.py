@@ -8,7 +8,6 @@ from talos_stacks.components.changes.node_changes import check_retiring_nodes
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.state import creation_error, machines_by_node, resource_kind
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology.platforms import PROVIDERS
 from tests.components.changes.support import PLATFORM, ROOT
@@ -20,6 +19,7 @@ from tests.components.platforms.sites import KINDS, SECRETS, Site
 from tests.components.stored_state import reading
 from tests.e2e.support.limits import room_for
 from tests.e2e.support.small import small_cluster
+from tests.state_entries import creation_error, machines_by_node, resource_kind
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ import pytest
 
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from talos_stacks.state import StateIndex, StateResource, machines_by_node, resource_kind
+from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.erasures import has_storage, storage_key
 from tests.advice.reading import replaced_urns
 from tests.components.platforms.deployment import Deployment
@@ -18,6 +18,7 @@ from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import KINDS, Site
 from tests.e2e.support.small import small_cluster
 from tests.shared import shared
+from tests.state_entries import machines_by_node, resource_kind
 
 pytestmark = pytest.mark.slow
 

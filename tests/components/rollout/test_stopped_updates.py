@@ -12,7 +12,7 @@ from talos_stacks.components.rollout import time_limit
 from talos_stacks.cli.commands.preview.json_format import plan_json
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.preview.text import headline
-from talos_stacks.state.deployed import kubernetes_images
+from talos_stacks.machineconfig.config_images import kubernetes_images
 from tests.components.rollout.memory_updates import NODES, Commit, Stack
 
 pytestmark = pytest.mark.slow

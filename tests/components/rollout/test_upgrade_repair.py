@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.state.deployed import kubernetes_images
+from talos_stacks.machineconfig.config_images import kubernetes_images
 from tests.components.rollout.memory_updates import Commit, Stack
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,6 @@ from talos_stacks.components.transforms import guard, options
 from talos_stacks.components.transforms.samples import CLUSTER_OPTIONS, FOUNDATION_OPTIONS, Sample
 
 from talos_stacks.core import tokens
-from talos_stacks.state import machines_by_node
 from tests.checkout import ROOT
 from tests.components.mocked import RecordingMonitor
 from tests.components.platforms.deployment import Deployment
@@ -25,6 +24,7 @@ from tests.components.transforms.support import (
     result,
 )
 from tests.e2e.support.small import small_cluster
+from tests.state_entries import machines_by_node
 
 pytestmark = pytest.mark.slow
 

@@ -138,7 +138,7 @@ class Rehearsal:
         return result.stdout + (result.stderr if fails else "")
 
     def execute(self, *command: str, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
-        """Run a command in the lab and return its result. This is `talos-stacks-lab run` without the start-up time."""
+        """Run a command in the lab and return its result. This is `talos-stacks lab run` without the start-up time."""
         return subprocess.run(
             wrap_command(self.run, command),
             cwd=CHECKOUT,
@@ -301,8 +301,9 @@ class Rehearsal:
                 yield str(file), file.read_text(errors="replace")
 
     def inside(self, *command: str) -> list[str]:
-        """Return the `talos-stacks-lab run` command line that runs ``command`` in this lab."""
-        lab = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(self.project), "run", self.stack, "--"]
+        """Return the `talos-stacks lab run` command line that runs ``command`` in this lab."""
+        selection = ["--stack", self.stack, "--project", str(self.project)]
+        lab = [sys.executable, "-m", "talos_stacks.cli", "lab", "run", *selection, "--"]
         return ["env", f"LAB_HOME={self.run.home}", *lab, *command]
 
 

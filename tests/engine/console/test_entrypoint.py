@@ -18,9 +18,8 @@ pytestmark = pytest.mark.slow
 COMMANDS = {
     "talos-stacks": ["-m", "talos_stacks.cli", "check", "--list"],
     "engine": ["-m", "talos_stacks.engine", "version"],
-    "lab": ["-m", "talos_stacks.simulator", "--help"],
 }
-IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap", "lab": "grpclib"}
+IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap"}
 """For each command, a module that it imports at start-up."""
 
 

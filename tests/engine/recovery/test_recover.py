@@ -14,12 +14,13 @@ import pytest
 from talos_stacks.cli.deployed import backend, pulumi
 from talos_stacks.core.errors import CliError, OperationError
 from talos_stacks.engine import lock_holders, state_store, statefiles
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.processes import User, current_user
-from talos_stacks.engine.recovery.pending_operations import OrphanError
-from talos_stacks.engine.recovery.recover import clean_up_operation, recover, run
+from talos_stacks.engine.recovery.pending_operations import OrphanError, clean_up_operation
+from talos_stacks.engine.recovery.recover import recover, run
 from talos_stacks.engine.recovery.state_backups import newest_backups
-from talos_stacks.engine.stack import PulumiError, PulumiStack
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.platforms.scaleway import orphans
 from tests.docs.outputs import assert_documented

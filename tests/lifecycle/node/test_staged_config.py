@@ -7,7 +7,8 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.models import RebootMode, Stage
 from talos_stacks.lifecycle.node.config_change import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
+from talos_stacks.machineconfig.impact import effects_of_texts, with_apply_mode
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from tests.documents import document
 from tests.lifecycle.node.hooks import NEEDS_REBOOT, begin_apply, config_of, deploy

@@ -40,7 +40,6 @@ OWNERS = (
     "talos_stacks/machinery/releases/compatibility.py",
     "talos_stacks/machinery/releases/talos_features.py",
     "talos_stacks/machineconfig/version_changes/table.py",
-    "talos_stacks/deprecated/retired.py",  # It keeps the values of constants that earlier releases had.
     "talos_stacks/simulator/machine/releases.py",
     "talos_stacks/simulator/image_factory/images.py",
     "talos_stacks/simulator/fake_providers/",  # They describe a provider plugin, and the library that it embeds.

@@ -32,7 +32,7 @@ config:
 
 @dataclass
 class Lab:
-    """Runs ``talos-stacks-lab`` on a temporary project, with its own LAB_HOME."""
+    """Runs ``talos-stacks lab`` and ``rehearse`` on a temporary project, with its own LAB_HOME."""
 
     project: Path
     home: Path
@@ -40,9 +40,24 @@ class Lab:
     def run(self, name: str = "trial") -> Run:
         return Run(name, self.home)
 
+    def command(self, action: str, stack: str = "", *arguments: str) -> list[str]:
+        """Return the command line of an action for one stack, or else for all labs."""
+        words = [action] if action == "rehearse" else ["lab", action]
+        selection = ["--stack", stack] if stack else ["--all"]
+        return [
+            sys.executable,
+            "-m",
+            "talos_stacks.cli",
+            *words,
+            *selection,
+            "--project",
+            str(self.project),
+            *arguments,
+        ]
+
     def __call__(self, *arguments: str, **variables: str) -> "subprocess.CompletedProcess[str]":
         return subprocess.run(
-            [sys.executable, "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments],
+            self.command(*arguments),
             cwd=ROOT,
             env=os.environ | {"LAB_HOME": str(self.home)} | variables,
             capture_output=True,

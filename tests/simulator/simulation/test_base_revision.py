@@ -1,9 +1,8 @@
-"""``talos-stacks-lab up`` deploys the committed stack first, shown with a program that logs what it deploys."""
+"""``talos-stacks rehearse`` deploys the committed stack first, shown with a program that logs what it deploys."""
 
 import os
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -33,7 +32,6 @@ def deployed(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (lab.project / "__main__.py").write_text(PROGRAM)
     git(lab.project, "init", "--quiet")
     monkeypatch.setenv("DEPLOYED", str(tmp_path / "deployed"))
-    monkeypatch.delenv("TARGET", raising=False)
     return tmp_path / "deployed"
 
 
@@ -46,11 +44,11 @@ def test_broken_base_fails_and_target_none_skips_it(lab: Lab, deployed: Path) ->
     set_version(lab, "broken")
     commit(lab.project)
     set_version(lab, "repaired")
-    failed = lab("up", "trial")
+    failed = lab("rehearse", "trial")
     assert failed.returncode and "this version is broken" in failed.stdout
     assert failed.stdout.endswith("talos-stacks rehearse --stack trial --from-rev none\n")
     assert lab.run().settings()["root"] == str(lab.project)
-    created = lab("up", "trial", TARGET="none")
+    created = lab("rehearse", "trial", "--from-rev", "none")
     assert created.returncode == 0 and "--from-rev is none" in created.stdout, created.stdout + created.stderr
     assert deployed.read_text().split() == ["broken", "repaired"]
 
@@ -60,14 +58,14 @@ def test_rehearsal_killed_during_its_base_resumes_there(lab: Lab, deployed: Path
     set_version(lab, "committed")
     commit(lab.project)
     set_version(lab, "edited")
-    command = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(lab.project), "up", "trial"]
+    command = lab.command("rehearse", "trial")
     environment = os.environ | {"LAB_HOME": str(lab.home), "BLOCK": "committed"}
     with subprocess.Popen(command, cwd=ROOT, env=environment, start_new_session=True) as process:
         try:
             eventually(lambda: deployed.exists() and deployed.read_text(), what="the base's program to start")
         finally:
             os.killpg(process.pid, signal.SIGKILL)
-    resumed = lab("up", "trial")
+    resumed = lab("rehearse", "trial")
     assert resumed.returncode == 0, resumed.stdout + resumed.stderr
     assert deployed.read_text().split() == ["committed", "committed", "edited"]
     assert not lab.run().base.exists()

@@ -1,4 +1,4 @@
-"""``talos-stacks-lab`` end to end, with a minimal Pulumi program."""
+"""``talos-stacks lab`` end to end, with a minimal Pulumi program."""
 
 import os
 import signal
@@ -43,7 +43,7 @@ def processes_of(home: Path) -> list[str]:
 
 @needs_namespaces
 def test_up_uses_the_stack_addresses_and_down_leaves_nothing(lab: Lab) -> None:
-    up = lab("up", "trial")
+    up = lab("rehearse", "trial")
     assert up.returncode == 0, up.stdout + up.stderr
     run = lab.run()
     assert "talos-stacks lab down --stack trial" in up.stdout
@@ -60,7 +60,7 @@ def test_up_uses_the_stack_addresses_and_down_leaves_nothing(lab: Lab) -> None:
     assert (again.returncode, again.stdout) == (0, "the lab for stack trial is not running\n")
 
 
-@pytest.mark.parametrize("command", ["start", "up"])
+@pytest.mark.parametrize("command", ["start", "rehearse"])
 def test_concurrent_commands_start_only_one_lab(lab: Lab, command: str) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     with ThreadPoolExecutor() as executor:
@@ -78,18 +78,7 @@ def test_concurrent_commands_start_only_one_lab(lab: Lab, command: str) -> None:
 @needs_namespaces
 def test_down_stops_commands_running_in_the_lab(lab: Lab) -> None:
     assert lab("start", "trial").returncode == 0
-    command = [
-        sys.executable,
-        "-m",
-        "talos_stacks.simulator",
-        "--project",
-        str(lab.project),
-        "run",
-        "trial",
-        "--",
-        "sleep",
-        "1000",
-    ]
+    command = lab.command("run", "trial", "--", "sleep", "1000")
     sleeper = subprocess.Popen(command, cwd=ROOT, env=os.environ | {"LAB_HOME": str(lab.home)})
     eventually(lambda: any(line.startswith("sleep ") for line in processes_of(lab.home)), what="sleep to start")
     assert lab("down").returncode == 0
@@ -172,7 +161,7 @@ def test_stack_without_a_cluster_gets_an_empty_lab_only_in_an_isolated_network(l
 
 def test_unsupported_platform_is_rejected(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(STACK.replace("bare-metal", "vsphere"))
-    result = lab("up", "trial")
+    result = lab("rehearse", "trial")
     assert result.returncode == 1
     assert (
         "the lab cannot simulate the platform vsphere; it supports bare-metal, openstack, proxmox and scaleway"
@@ -199,7 +188,7 @@ def test_crashed_lab_is_reported_and_replaced_only_by_start(lab: Lab) -> None:
         ("power", "trial", "a", "on"),
     ):
         result = lab(*command)
-        assert (result.returncode, result.stdout, result.stderr) == (1, "", f"{error} {fix}\n")
+        assert (result.returncode, result.stdout, result.stderr) == (1, "", f"error: {error} {fix}\n")
     all_labs = lab("status")
     assert all_labs.returncode == 1
     assert all_labs.stdout.startswith(f"the lab for stack trial crashed: {reason}; ")
@@ -242,7 +231,7 @@ def test_fault_and_power_commands_control_machines(lab: Lab) -> None:
         *(((command, "nope"), UNKNOWN_STACK.format(lab.project)) for command in ("status", "shell", "down")),
     ]:
         result = lab(*arguments)
-        assert (result.returncode, result.stderr) == (1, message)
+        assert (result.returncode, result.stderr) == (1, f"error: {message}")
 
 
 def test_new_node_gets_a_machine_before_pulumi_runs(lab: Lab) -> None:
@@ -254,11 +243,6 @@ def test_new_node_gets_a_machine_before_pulumi_runs(lab: Lab) -> None:
     assert lab("run", "trial", "--", "pulumi", "preview").returncode == 0
     names = [machine["name"] for machine in control.list_machines(at=lab.run().socket)]
     assert names == ["cp-1", "w-1", "w-2"]
-
-
-def test_version_flag_prints_the_package_version(lab: Lab) -> None:
-    result = lab("--version")
-    assert (result.returncode, result.stdout) == (0, f"talos-stacks-lab {VERSION}\n")
 
 
 def test_advice_from_a_lab_runs_in_the_lab_wherever_it_is_pasted(lab: Lab) -> None:
@@ -277,12 +261,12 @@ def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("start", "trial").returncode == 0
     script = lab.project / "commands"
-    script.write_text("#!/bin/sh -e\ntalos-stacks --version\ntalos-stacks-lab --version\ntalos-stacks recover --help\n")
+    script.write_text("#!/bin/sh -e\ntalos-stacks --version\ntalos-stacks recover --help\n")
     script.chmod(0o755)
     for arguments in (("run", "trial", "--", str(script)), ("shell", "trial")):
         result = lab(*arguments, PATH=os.defpath, SHELL=str(script))
         assert result.returncode == 0, result.stderr
-        assert f"talos-stacks {VERSION}\ntalos-stacks-lab {VERSION}\nMake a stack usable again" in result.stdout
+        assert f"talos-stacks {VERSION}\n" in result.stdout
         assert "\nusage: talos-stacks recover " in result.stdout
 
 
@@ -290,13 +274,12 @@ def test_run_returns_the_exit_code_of_the_command(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("run", "trial", "--", "sh", "-c", "exit 7").returncode == 7
     assert lab("run", "trial").returncode == 1
-    assert lab("nonsense").returncode == 2
 
 
 @pytest.mark.parametrize("name", ["..", "../project", "a/b", ".engine"])
 def test_down_rejects_an_invalid_stack_name(lab: Lab, name: str) -> None:
     result = lab("down", name)
-    assert result.returncode == 2
+    assert result.returncode == 1
     assert f"{name!r} is not a valid stack name" in result.stderr
     assert lab.project.exists()
 
@@ -306,7 +289,7 @@ def test_failing_program_leaves_the_lab_running(lab: Lab) -> None:
     (lab.project / "__main__.py").write_text(
         "import pulumi, talos_stacks\nraise pulumi.RunError('the stack is wrong')\n"
     )
-    failed = lab("up", "trial")
+    failed = lab("rehearse", "trial")
     assert failed.returncode != 0
     assert "error: the stack is wrong" in failed.stdout
     assert "The lab is still running" in failed.stdout
@@ -324,7 +307,7 @@ def test_killed_update_prints_the_recovery_command(lab: Lab) -> None:
         "os.kill(int(status[1]), signal.SIGKILL)\n"
     )
     recovery = "  talos-stacks lab run --stack trial -- talos-stacks recover --stack trial\n"
-    killed = lab("up", "trial")
+    killed = lab("rehearse", "trial")
     assert killed.returncode == 128 + signal.SIGKILL
     assert killed.stdout.endswith(f"before the next one:\n{recovery}To retry: talos-stacks rehearse --stack trial\n")
     program.write_text(healthy)
@@ -332,7 +315,7 @@ def test_killed_update_prints_the_recovery_command(lab: Lab) -> None:
     assert "currently locked" in again.stderr and again.stderr.endswith(recovery)
     recover = (sys.executable, "-m", "talos_stacks.cli", "recover", "--stack", "trial")
     assert lab("run", "trial", "--", "env", "CI=", *recover).returncode == 0
-    assert lab("up", "trial").returncode == 0
+    assert lab("rehearse", "trial").returncode == 0
 
 
 def test_pending_operations_are_read_from_the_state(tmp_path: Path) -> None:
@@ -391,7 +374,7 @@ def test_running_lab_reports_ignored_variables(lab: Lab) -> None:
 def test_all_findings_are_reported_before_anything_starts(lab: Lab) -> None:
     invalid = LOOPBACK.replace("role: worker", "role: servant").replace("interface: eth0", "interfaces: eth0")
     (lab.project / "Pulumi.trial.yaml").write_text(invalid)
-    result = lab("up", "trial")
+    result = lab("rehearse", "trial")
     assert result.returncode == 1
     checked = subprocess.run(
         [sys.executable, "-m", "talos_stacks.cli", "check", "--project", str(lab.project), "--stack", "trial"],
@@ -411,7 +394,7 @@ def test_unset_secret_is_generated_with_a_warning(lab: Lab) -> None:
     (lab.project / "patches/all/70-own.yaml.j2").write_text(patch)
     program = "import pulumi\npulumi.export('length', pulumi.Config().require_secret('mine').apply(len))\n"
     (lab.project / "__main__.py").write_text(program)
-    up = lab("up", "trial")
+    up = lab("rehearse", "trial")
     assert up.returncode == 0, up.stdout + up.stderr
     assert "warning: Pulumi.trial.yaml: talos-stacks:mine: is missing" in up.stderr
     assert "mine" not in (lab.project / "Pulumi.trial.yaml").read_text()

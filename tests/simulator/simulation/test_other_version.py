@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator import cli
+from talos_stacks.cli.main import main
+from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.networking import namespace
 from talos_stacks.simulator.run import FORMAT, Run
 
@@ -20,11 +21,13 @@ ERROR = (
 OLD_SIMULATOR = """
 import sys
 if "isolated" in sys.argv:
-    from talos_stacks.simulator import namespace
+    from talos_stacks.simulator.networking import namespace
     namespace.isolate({})
 print("ready", flush=True)
 sys.stdin.read()
 """
+SIMULATOR = ("old.py", "-m", lifecycle._MODULE)
+"""The arguments of a process that looks like a simulator."""
 
 Spawn = Callable[..., "subprocess.Popen[bytes]"]
 
@@ -41,10 +44,8 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
 
 @pytest.fixture
 def spawn(tmp_path: Path) -> Iterator[Spawn]:
-    """Start ``python ARGUMENTS`` in a folder with a ``lab.world`` module, and wait until it prints "ready"."""
-    (tmp_path / "lab").mkdir()
-    (tmp_path / "lab/__init__.py").touch()
-    (tmp_path / "lab/world.py").write_text(OLD_SIMULATOR)
+    """Start ``python ARGUMENTS`` in a folder with ``old.py``, and wait until it prints "ready"."""
+    (tmp_path / "old.py").write_text(OLD_SIMULATOR)
     with ExitStack() as cleanup:
 
         def start(*arguments: str) -> "subprocess.Popen[bytes]":
@@ -70,30 +71,30 @@ def spawn(tmp_path: Path) -> Iterator[Spawn]:
 def test_every_command_names_lab_down_and_changes_nothing(
     run: Run, spawn: Spawn, capsys: pytest.CaptureFixture[str], settings: dict[str, int]
 ) -> None:
-    simulator = spawn("-m", "lab.world", "trial")
+    simulator = spawn(*SIMULATOR, "trial")
     run.save(pid=simulator.pid, **settings)
     before = run.settings()
     for command in (
-        "up trial",
-        "start trial",
-        "restore trial etcd.db.age",
-        "run trial -- true",
-        "shell trial",
-        "status trial",
-        "fault trial cp-1 drop",
-        "power trial cp-1 off",
-        "join trial cp-1",
+        "rehearse --stack trial",
+        "rehearse --stack trial --snapshot etcd.db.age",
+        "lab start --stack trial",
+        "lab run --stack trial -- true",
+        "lab shell --stack trial",
+        "lab status --stack trial",
+        "lab fault --stack trial cp-1 drop",
+        "lab power --stack trial cp-1 off",
+        "lab join --stack trial cp-1",
     ):
-        assert (cli.main(command.split()), *capsys.readouterr()) == (1, "", ERROR), command
-    assert (cli.main(["status"]), *capsys.readouterr()) == (1, ERROR, "")
+        assert (main(command.split()), *capsys.readouterr()) == (1, "", f"error: {ERROR}"), command
+    assert (main(["lab", "status", "--all"]), *capsys.readouterr()) == (1, ERROR, "")
     assert (simulator.poll(), run.settings()) == (None, before)
 
 
-@pytest.mark.parametrize("command", ["down", "down trial"])
+@pytest.mark.parametrize("command", ["lab down --all", "lab down --stack trial"])
 def test_down_stops_the_old_simulator_and_deletes_its_folder(run: Run, spawn: Spawn, command: str) -> None:
-    simulator = spawn("-m", "lab.world", "trial")
+    simulator = spawn(*SIMULATOR, "trial")
     run.save(pid=simulator.pid)
-    assert cli.main(command.split()) == 0
+    assert main(command.split()) == 0
     assert simulator.wait(timeout=60) == -signal.SIGTERM
     assert not run.folder.exists()
 
@@ -101,18 +102,18 @@ def test_down_stops_the_old_simulator_and_deletes_its_folder(run: Run, spawn: Sp
 @pytest.mark.skipif(namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}")
 @pytest.mark.parametrize("kind", ["net", "mnt"])
 def test_down_stops_commands_inside_an_old_isolated_lab(run: Run, spawn: Spawn, kind: str) -> None:
-    simulator = spawn("-m", "lab.world", "trial", "isolated")
+    simulator = spawn(*SIMULATOR, "trial", "isolated")
     assert namespace.namespace_id(simulator.pid) != namespace.namespace_id("self")
     shell = spawn(
         "-m", "talos_stacks.simulator.networking.namespace", str(simulator.pid), "sh", "-c", "echo ready; read line"
     )
     run.save(pid=simulator.pid, sealed=True, outer=namespace.namespace_id("self", kind))
-    assert cli.main(["down"]) == 0
+    assert main(["lab", "down", "--all"]) == 0
     assert (simulator.wait(timeout=60), shell.wait(timeout=60)) == (-signal.SIGTERM, -signal.SIGTERM)
 
 
 def test_down_spares_a_process_that_reused_the_pid(run: Run, spawn: Spawn) -> None:
-    unrelated = spawn("lab/world.py")
+    unrelated = spawn("old.py")
     run.save(pid=unrelated.pid)
-    assert cli.main(["down"]) == 0
+    assert main(["lab", "down", "--all"]) == 0
     assert (unrelated.poll(), run.folder.exists()) == (None, False)

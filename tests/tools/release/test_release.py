@@ -214,8 +214,8 @@ def test_bundle_installs_and_rehearses_offline(tmp_path: Path) -> None:
 export PATH={tmp_path}/program/bin:/usr/bin:/bin
 talos-stacks new {tmp_path}/mine --platform bare-metal {shlex.join(SET_OPTIONS)} < /dev/null
 cd {tmp_path}/mine
-trap 'make lab-down' EXIT
-make rehearse STACK=mine"""
+trap 'talos-stacks lab down' EXIT
+talos-stacks rehearse --stack mine"""
     home = {"HOME": str(tmp_path), "XDG_CACHE_HOME": str(tmp_path / "cache"), "PULUMI_HOME": str(tmp_path / "pulumi")}
     command = [*OFFLINE, "bash", "-c", script]
     python = Path(sys.executable).resolve().parent

@@ -44,15 +44,5 @@ class PlanId:
 
 def digest_states(stacks: Sequence[StackRef]) -> str:
     """Return one digest of the stacks' states. Raises CliError."""
-    return _digest({stack.name: digest_state(StateIndex(backend.resources(stack))) for stack in stacks})
-
-
-def has_current_states(plan: PlanId, stacks: Sequence[StackRef]) -> bool:
-    """Return whether the ID names the current states. Releases up to 0.8.0 digested them whole. Raises CliError."""
-    if plan.states == digest_states(stacks):
-        return True
-    return plan.states == _digest({stack.name: backend.resources(stack) for stack in stacks})
-
-
-def _digest(states: object) -> str:
+    states = {stack.name: digest_state(StateIndex(backend.resources(stack))) for stack in stacks}
     return hashlib.sha256(json.dumps(states, sort_keys=True).encode()).hexdigest()[:_DIGEST_LENGTH]

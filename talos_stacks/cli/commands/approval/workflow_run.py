@@ -7,7 +7,7 @@ import zipfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from talos_stacks.cli.commands.approval.plan_id import PlanId, has_current_states
+from talos_stacks.cli.commands.approval.plan_id import PlanId, digest_states
 from talos_stacks.cli.commands.comment.host import GitHostClient, require_variable
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
@@ -39,7 +39,7 @@ class WorkflowRun:
     def fetch_approved(self, plan: PlanId, stacks: Sequence[StackRef]) -> None:
         """Write the plans into the project, unless anything speaks against applying them."""
         problems = [*self._approval_problems(plan), *self._origin_problems(plan)]
-        if not has_current_states(plan, stacks):
+        if plan.states != digest_states(stacks):
             problems.append("a state has changed since these plans were made, for example because they were applied")
         if problems:
             raise CliError("\n".join([f"the plans {plan} cannot be applied:", *problems, _PLAN_AGAIN]))

@@ -33,7 +33,6 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.findings import Finding, Severity
 from talos_stacks.project import stack_names
@@ -112,9 +111,7 @@ def run(options: argparse.Namespace) -> int:
         results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
     results.insert(0, _describe_selection(name, names))
     if options.output == "json":
-        print_json(
-            [with_deprecated_keys(_to_json(result), what="name", says="message", cure="hint") for result in results]
-        )
+        print_json([_to_json(result) for result in results])
     else:
         _print_results(results)
     return 2 if any(result.severity is Severity.ERROR for result in results) else 0

@@ -2,21 +2,23 @@
 
 import argparse
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
-
-from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
+from talos_stacks.cli.commands.kubeadm.reading import STDIN
+from talos_stacks.cli.commands.kubeadm.reading import from_files
 from talos_stacks.core.environment import StackName
 from talos_stacks.core.errors import CliError
-from talos_stacks.deprecated.json_keys import with_deprecated_keys
-from talos_stacks.findings import Finding, Location, format_path
+from talos_stacks.findings import Finding
+from talos_stacks.findings import Location
+from talos_stacks.findings import format_path
 from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
-from talos_stacks.machinery.releases.versions import Version, read_version
+from talos_stacks.machinery.releases.versions import Version
+from talos_stacks.machinery.releases.versions import read_version
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.topology.types import LABEL
-
 
 def add_shared_options(parser: argparse.ArgumentParser, *, waiver: str, waiver_help: str) -> None:
     """Add the input files, --kubeconfig, --talos, --waive and --force. ``waiver`` is the metavar of what is waived."""
@@ -70,14 +72,13 @@ def _require_same_cluster(kubeconfig: Path, running: Sequence[Object], from_inpu
 
 def finding_json(finding: Finding) -> dict[str, Any]:
     """Return a finding as JSON data."""
-    data = {
+    return {
         "check": finding.check or None,
         **location_json(finding.location),
         "value": finding.value or None,
         "message": finding.message,
         "hint": finding.hint,
     }
-    return with_deprecated_keys(data, cure="hint")
 
 
 def location_json(location: Location) -> dict[str, Any]:

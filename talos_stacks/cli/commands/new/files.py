@@ -30,7 +30,7 @@ _VERSION_COMMENTS = {
 def project_files() -> dict[str, bytes]:
     """Return the content of each file by its path in the project, except for the lock file."""
     templates = sorted(path for path in _TEMPLATES.iterdir() if path.is_file())
-    copied = ("stacks.mk", "renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"))
+    copied = ("renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"))
     return {
         **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
         **{name: text.encode() for name, text in requirements.requirement_files(requirements.release_lines()).items()},

@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update, saving_plan
+from talos_stacks.cli.commands.preview.pulumi_preview import preview_update, saving_plan
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.configs.stack_origins import stack_file_origin
@@ -16,9 +16,10 @@ from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.erasure.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
+from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file
 from talos_stacks.lifecycle.rollout.plan import StepKind
-from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
 from talos_stacks.state import urn_type
 from talos_stacks.state.differences import ChangedValue, ConfigChange, Differences

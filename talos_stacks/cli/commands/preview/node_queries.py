@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
 from talos_stacks.cli.commands.preview.rollout import removed_nodes
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.preview.unreported import as_found_by_program
@@ -16,6 +15,7 @@ from talos_stacks.cli.deployed.node_ports import can_reach_nodes
 from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.routes import routes_during_moves

@@ -10,8 +10,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import preview, update_preview
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.preview import PreviewStep as PreviewStep
-from talos_stacks.engine.preview import PulumiPreview as PulumiPreview
+from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
 

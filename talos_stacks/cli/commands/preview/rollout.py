@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
+from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind, UpdateFacts, plan_rollout
 from talos_stacks.state.differences import ClusterDifference, ConfigChange
 from talos_stacks.state.inputs import reboot_causes

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep, PulumiPreview
 from talos_stacks.core import tokens
 from talos_stacks.engine.erasure.erasures import Erasure, descriptions_of
+from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.state.machine_changes import MachineChange

@@ -5,16 +5,17 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.merged import APPLIES_MANIFESTS
-from talos_stacks.cli.commands.preview.pulumi_preview import PreviewStep
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.erasures import leading_erasures
 from talos_stacks.cli.output.resource_kinds import POOL, describe_kind
 from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.engine.preview import PreviewStep
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, describe_choices
-from talos_stacks.machineconfig.impact import IMAGES, Impact
+from talos_stacks.machineconfig.impact import IMAGES
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import (
     ValueChange,
     format_nodes,

@@ -8,9 +8,9 @@ from talos_stacks.cli.commands.up.planning import UpdateRequest, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.deployed import backend, state
+from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.deployed.cluster_context import desired_machines, load_topology
 from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_result
@@ -19,12 +19,13 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import Roster
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.recovery import recover
-from talos_stacks.engine.stack import PulumiError, PulumiStack
-from talos_stacks.engine.stack_errors import CORRUPT_STATE, NO_STACK
+from talos_stacks.engine.stack import NO_STACK, PulumiStack
+from talos_stacks.engine.stack_errors import CORRUPT_STATE
 from talos_stacks.findings import join_names, plural
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import write_secrets_yaml

@@ -246,8 +246,7 @@ def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -
         "kubelet": kubernetes.kubelet if kubernetes else None,
         "kubernetesReady": kubernetes.ready if kubernetes else None,
         "cordoned": kubernetes.unschedulable if kubernetes else None,
-        "configState": (config_state := desired.config_state(node, report)),
-        "configuration": "in step" if config_state == APPLIED else config_state,  # deprecated
+        "configState": desired.config_state(node, report),
         "certificateUntil": _format_date(report.certificate_until),
     }
 

@@ -4,7 +4,6 @@ import sys
 from collections.abc import Mapping
 
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
@@ -13,6 +12,7 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.output.erasures import format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.engine.erasure.erasures import descriptions_of, find_erasures
+from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.state import StateIndex
 
 

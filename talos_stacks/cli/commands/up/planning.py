@@ -10,19 +10,15 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.preview import text
 from talos_stacks.cli.commands.preview.changes import summarize
-from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, preview_update, run_preview
+from talos_stacks.cli.commands.preview.pulumi_preview import preview_update, run_preview
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
-from talos_stacks.cli.deployed.pulumi import (
-    as_cli_error,
-    pulumi_stack,
-    reaching_nodes_before_update,
-    reaching_reset_nodes,
-)
+from talos_stacks.cli.deployed.pulumi import pulumi_stack, reaching_nodes_before_update, reaching_reset_nodes
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.output.terminal import print_result
@@ -37,6 +33,7 @@ from talos_stacks.core.internal_variables import (
     REVERT_EDITS,
 )
 from talos_stacks.engine.erasure.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.engine.provider_credentials.credentials import store_credentials
 from talos_stacks.engine.replace_targets import named_for_replacement, tolerating_deletion
 from talos_stacks.engine.saved_plans.plan_origin import require_fresh

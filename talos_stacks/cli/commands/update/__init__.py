@@ -11,7 +11,7 @@ from pathlib import Path
 from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.update.changes import check_unchanged, commit, staged
 from talos_stacks.cli.commands.update.environment import EnvironmentAction, prepared_environment, switch_environment
-from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes
+from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes, find_removed_commands
 from talos_stacks.cli.commands.update.plan import UpdatePlan, plan_update
 from talos_stacks.cli.commands.update.report import report_lines, section
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
@@ -26,8 +26,8 @@ from talos_stacks.project.install_packages import HASHES
 _ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and
 asks first. It keeps the files that you changed, and touches neither stack files nor clusters.
 
-It updates the pins in requirements.txt, the Makefile and stacks.mk, the provider launcher, __main__.py, Pulumi.yaml,
-pipelines/, renovate.json, docs/ and .venv. Unmodified copies of built-in patches are deleted, because the package
+It updates the pins in requirements.txt, the Makefile, the provider launcher, __main__.py, Pulumi.yaml, pipelines/,
+renovate.json, docs/ and .venv. Unmodified copies of built-in patches are deleted, because the package
 has them.
 
 Before it asks, the command also prints the effect on each node's machine config. The new versions of the files that
@@ -60,11 +60,16 @@ def run(options: argparse.Namespace) -> int:
         warn(str(finding))
     plan = plan_update(folder)
     missing = list(find_missing_fixes(folder, plan.files))
-    if plan.is_empty and not plan.conflicts and not missing:
+    removed = list(find_removed_commands(folder, plan.files))
+    if plan.is_empty and not (plan.conflicts or missing or removed):
         print_result(f"{folder} is up to date with talos-stacks {plan.version}")
         return 0
-    heading = "security fixes that the update cannot make for you:"
-    print_result("\n".join([*report_lines(plan), *section(heading, map(str, missing))]))
+    lines = [
+        *report_lines(plan),
+        *section("your own files call commands that this release does not have:", map(str, removed)),
+        *section("security fixes that the update cannot make for you:", map(str, missing)),
+    ]
+    print_result("\n".join(lines))
     if not (options.dry_run or plan.is_empty):
         confirm(options, f"\nThis updates {folder} to talos-stacks {plan.version}.", "update")
         _apply(folder, plan)

@@ -19,7 +19,10 @@ from talos_stacks.project.manual import is_page, plan_manual
 
 MERGE_FOLDER = "out/talos-stacks-update"
 """Where the release's version of a file goes if the user has changed the file."""
-_REQUIRED = ("Makefile", "stacks.mk", "__main__.py", LAUNCHER, INSTALLER)
+ALIASES = "stacks.mk"
+"""The file with the make targets that releases up to 0.11.0 gave each project."""
+_INCLUDE = re.compile(rb"^include +stacks\.mk *(?:\r?\n|\Z)", re.MULTILINE)
+_REQUIRED = ("Makefile", "__main__.py", LAUNCHER, INSTALLER)
 """Files that are restored if they are missing. Any other file that the user deleted stays deleted."""
 _SNAPSHOTS = b"*.db.age"
 """The rule in .gitignore for etcd snapshots."""
@@ -42,6 +45,7 @@ def plan_managed_files(project: Path, release: Mapping[str, bytes], lock: Projec
         if name not in REQUIREMENTS_FILES and not is_page(name):
             planner.update(name, content)
     planner.remove_all_but(release)
+    planner.remove_aliases()
     planner.update_manual()
     planner.note_committed_snapshots()
     return planner.changes
@@ -54,7 +58,7 @@ class _Planner:
         """By path, the digests that the file can have had when the project last got it."""
         if lock and lock.files:
             self._written = {name: {version} for name, version in lock.files.items()}
-        elif (project / "stacks.mk").exists():
+        elif (project / ALIASES).exists():
             self._written = {name: set(versions) for name, versions in file_history().files.items()}
         self.changes = Changes()
 
@@ -126,6 +130,20 @@ class _Planner:
                 old = read_file(self._project, name)
                 if old is not None and self._is_unmodified(name, old):
                     self.changes.files.append(FileChange(name, old, None))
+
+    def remove_aliases(self) -> None:
+        """Remove an unmodified stacks.mk. Its `include` goes first, because make fails if that file is missing."""
+        aliases = read_file(self._project, ALIASES)
+        if aliases is None or is_linked(self._project, ALIASES) or not self._is_unmodified(ALIASES, aliases):
+            return
+        is_replaced = any(change.name == "Makefile" for change in self.changes.files)
+        old = b"" if is_replaced else read_file(self._project, "Makefile") or b""
+        new = _INCLUDE.sub(b"", old)
+        if ALIASES.encode() in new or (new != old and is_linked(self._project, "Makefile")):
+            return
+        if new != old:
+            self.changes.files.append(FileChange("Makefile", old, new))
+        self.changes.files.append(FileChange(ALIASES, aliases, None))
 
     def _is_unmodified(self, name: str, content: bytes) -> bool:
         return digest(content) in self._written.get(name, ()) or file_history().has(name, content)

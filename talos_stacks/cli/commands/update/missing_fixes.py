@@ -1,4 +1,4 @@
-"""Find the security fixes that a project still lacks after an update, because they belong in the user's own lines.
+"""Find what an update cannot fix, because it is in the user's own lines: security fixes and removed commands.
 
 The content of the files decides, so every update reports a fix until the user has made it.
 """
@@ -6,11 +6,13 @@ The content of the files decides, so every update reports a fix until the user h
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.new.files import INSTALLER
 from talos_stacks.cli.commands.update.changes import FileChange
+from talos_stacks.cli.commands.update.managed_files import ALIASES
 from talos_stacks.findings import Finding, Location
 from talos_stacks.project import DATA
 from talos_stacks.project.files import read_file
@@ -18,6 +20,8 @@ from talos_stacks.project.install_packages import HASHES
 
 _GITLAB, _OPERATOR = "pipelines/gitlab.yml", "pipelines/operator.yaml"
 _RUN = "pipelines/run"
+_ALIAS_TARGETS = ("check", "lab-down", "lab-shell", "lab-status", "preview", "recover", "rehearse", "up")
+_SEE_SUCCESSORS = "use its successor from docs/reference/changelog.md#removed-in-0120"
 _UNCHECKED_PIP = re.compile(r"^(?!.*--require-hashes)[^#\n]*\bpip3? install\b.* requirements\.txt", re.M)
 _STEP_WITH_SECRETS = re.compile(r"^[^#\n]*\bpipelines/run +(?!validate\b)", re.M)
 _SETUP_STEP = re.compile(r"^[^#\n]*\bmake\b.* setup\b", re.M)
@@ -85,18 +89,12 @@ _SCRIPT_GUARDS = (
 
 def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator[Finding]:
     """Report each file that still installs unverified code, installs with secrets, or lacks a pipeline's guard."""
-    planned = {change.name: change.new for change in changes}
-
-    def text_of(name: str) -> str:
-        content = planned[name] if name in planned else read_file(project, name)
-        return (content or b"").decode("utf-8-sig", "replace")
-
+    text_of = partial(_text_after, project, changes)
     yield from requirements.unverified_entries(text_of(requirements.FILE), text_of(HASHES))
     if _UNCHECKED_PIP.search(text_of("Makefile")):
         hint = f"replace its pip command with `$(BIN)/python -I {INSTALLER}`"
         yield Finding(Location("Makefile"), "runs pip with all variables, and does not require hashes", hint)
-    for path in sorted([*project.glob(".github/workflows/*.y*ml"), *project.glob("pipelines/github/*.yml")]):
-        name = path.relative_to(project).as_posix()
+    for name in _workflows(project):
         if _STEP_WITH_SECRETS.search(text_of(name)) and not _SETUP_STEP.search(text_of(name)):
             hint = "in each job, add the step `- run: make setup` before the one with pipelines/run"
             yield Finding(Location(name), "installs packages in a step that has secrets", hint)
@@ -111,6 +109,34 @@ def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator
         is_pinned = not _IMAGE_WITHOUT_DIGEST.search((DATA / name).read_text(encoding="utf-8"))
         if is_pinned and _IMAGE_WITHOUT_DIGEST.search(text_of(name)):
             yield Finding(Location(name), "names an image without a digest", f"take the image from {DATA / name}")
+
+
+def find_removed_commands(project: Path, changes: Sequence[FileChange]) -> Iterator[Finding]:
+    """Report the first line of each make file or pipeline that still calls an alias of an earlier release."""
+    text_of = partial(_text_after, project, changes)
+    makefile = text_of("Makefile")
+    if ALIASES in makefile:
+        makefile += text_of(ALIASES)
+    targets = [target for target in _ALIAS_TARGETS if not re.search(rf"^{target} *:", makefile, re.M)]
+    calls = ["talos-stacks-(?:lab|pulumi)", *(f"make +{target}" for target in targets)]
+    call = re.compile(rf"^[^#]*?\b({'|'.join(calls)})(?![\w-])")
+    for name in ("Makefile", ALIASES, _RUN, _GITLAB, ".gitlab-ci.yml", *_workflows(project)):
+        for number, line in enumerate(text_of(name).splitlines(), 1):
+            if match := call.match(line):
+                yield Finding(Location(name, number), f"calls `{match[1]}`, which no longer exists", _SEE_SUCCESSORS)
+                break
+
+
+def _text_after(project: Path, changes: Sequence[FileChange], name: str) -> str:
+    """Return the text that a file has after the update, or "" if it does not exist then."""
+    planned = {change.name: change.new for change in changes}
+    content = planned[name] if name in planned else read_file(project, name)
+    return (content or b"").decode("utf-8-sig", "replace")
+
+
+def _workflows(project: Path) -> list[str]:
+    paths = [*project.glob(".github/workflows/*.y*ml"), *project.glob("pipelines/github/*.yml")]
+    return [path.relative_to(project).as_posix() for path in sorted(paths)]
 
 
 def _missing_guards(name: str, text: str, guards: Sequence[_Guard]) -> list[Finding]:

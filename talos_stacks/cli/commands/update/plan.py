@@ -7,7 +7,7 @@ from talos_stacks.cli.commands.new.files import REQUIREMENTS_FILES, project_file
 from talos_stacks.cli.commands.update.changes import Changes, FileChange
 from talos_stacks.cli.commands.update.environment import EnvironmentAction, plan_environment
 from talos_stacks.cli.commands.update.impact import UpdateImpact, assess
-from talos_stacks.cli.commands.update.managed_files import plan_managed_files
+from talos_stacks.cli.commands.update.managed_files import ALIASES, plan_managed_files
 from talos_stacks.cli.commands.update.patch_copies import plan_patch_copies
 from talos_stacks.cli.deployed.labs import is_lab_running
 from talos_stacks.cli.project.stack import StackRef
@@ -72,8 +72,8 @@ def _in_safe_order(
     """Order the changes around the lock file, whose first replacement switches to the new patches in one step."""
 
     def must_follow_lock(change: FileChange) -> bool:
-        if change.name == "stacks.mk":  # without a lock file, its presence marks a project with copies
-            return change.old is None
+        if change.name == ALIASES:  # without a lock file, its presence marks a project with copies
+            return not (project / LOCK_FILE).exists()
         return change.new is None and change.name.startswith(project_path(""))
 
     texts = [read_file(project, LOCK_FILE), converting.text().encode(), lock.text().encode()]

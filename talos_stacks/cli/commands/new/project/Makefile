@@ -17,9 +17,3 @@ $(BIN)/talos-stacks:
 
 .PHONY: setup
 setup: $(BIN)/talos-stacks ## install talos-stacks in .venv; remove .venv first if requirements.txt has changed
-
-.PHONY: check
-check: setup ## validate the stack files and patches
-	@$(BIN)/talos-stacks check
-
-include stacks.mk
