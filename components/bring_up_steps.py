@@ -18,8 +18,7 @@ from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.state import MIGRATED
-from talos_stacks.state.deployed import CONTRACT, IS_NEW, STOP_FOR_EARLIER_RELEASES, DeployedState
+from talos_stacks.state.deployed import CONTRACT, IS_NEW, MIGRATED, STOP_FOR_EARLIER_RELEASES, DeployedState
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 

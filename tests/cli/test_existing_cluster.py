@@ -2,15 +2,17 @@
 
 from pathlib import Path
 from unittest.mock import Mock
+
 import pytest
 import yaml
+
 from talos_stacks.cli.commands.up import preparation
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.stack import PulumiStack
 from tests.e2e.support.small import small_cluster
-from talos_stacks.engine.errors import PulumiError
 
 CLUSTER = small_cluster("bare-metal")
 INVALID = CLUSTER | {"versions": {"talos": "newest"}}

@@ -7,7 +7,6 @@ from functools import cache
 import pytest
 
 from talos_stacks.cli import main
-from talos_stacks.simulator import cli as lab
 from tests.checkout import ROOT
 from tests.cli.parsers import walk
 from tests.docs.command_lines import commands, script_errors
@@ -49,7 +48,7 @@ def test_lists_of_commands_and_usage_errors_fit_the_terminal(arguments):
 
 
 def test_help_of_the_labs_alias_fits_the_terminal():
-    for parser in (lab.parser(), *walk(lab.parser())):
+    for parser in lab.parser():
         assert layout_problems(show(parser.print_help)) == []
 
 

@@ -11,7 +11,7 @@ from functools import cache
 from pathlib import PurePosixPath
 
 from talos_stacks.cli import main
-from tools.docs.cli import make_targets, pulumi_parsers
+from tools.docs.cli import make_targets
 
 TARGETS = make_targets()
 _SUBSTITUTION = re.compile(r"[$<]\(([^()]*)\)")
@@ -51,9 +51,7 @@ def unknown_targets(arguments: list[str]) -> list[str]:
 def script_errors(script: str) -> Iterator[str]:
     for program, *arguments in commands(script):
         error = ""
-        if program == "talos-stacks" and arguments[:1] == ["pulumi"] and arguments[1] in pulumi_parsers():
-            error = parse_error(pulumi_parsers()[arguments[1]], arguments[2:])
-        elif program in parsers():
+        if program in parsers():
             error = parse_error(parsers()[program], arguments)
         elif program == "make" and (targets := unknown_targets(arguments)):
             error = f"no target {targets}"

@@ -1,4 +1,4 @@
-"""`talos-stacks rehearse` and `lab` select projects and stacks like other commands, and share the alias's code."""
+"""`talos-stacks rehearse` and `lab` select projects and stacks like other commands."""
 
 import argparse
 import shutil
@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.main import main
-from talos_stacks.simulator import cli as alias
 from talos_stacks.simulator import commands
 from tests.checkout import ROOT
 
@@ -19,7 +18,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     shutil.copy(ROOT / "Pulumi.yaml", tmp_path)
     shutil.copy(ROOT / "Pulumi.lab.yaml", tmp_path / "Pulumi.home.yaml")
     monkeypatch.chdir(tmp_path)
-    for variable in ("LAB_HOME", "PULUMI_STACK", "TARGET"):
+    for variable in ("LAB_HOME", "PULUMI_STACK"):
         monkeypatch.delenv(variable, raising=False)
     return tmp_path
 
@@ -34,31 +33,24 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[argparse.Namespace]:
 
 
 @pytest.mark.parametrize(
-    ("line", "alias_line"),
+    ("line", "expected"),
     [
-        ("rehearse", "up home"),
-        ("rehearse --stack other --from-rev main --verbose", "up other --from-rev main --verbose"),
-        ("rehearse --snapshot it.db --identity key", "restore home it.db --identity key"),
-        ("lab start", "start home"),
-        ("lab shell", "shell home"),
-        ("lab status", "status home"),
-        ("lab status --all", "status"),
-        ("lab down --keep", "down home --keep"),
-        ("lab down --all", "down"),
-        ("lab fault cp drop every=3", "fault home cp drop every=3"),
-        ("lab power cp off", "power home cp off"),
-        ("lab join cp", "join home cp"),
+        ("rehearse", {"action": "rehearse", "stack": "home"}),
+        ("rehearse --stack other --from-rev main --verbose", {"stack": "other", "from_rev": "main", "verbose": True}),
+        ("rehearse --snapshot it.db --identity key", {"snapshot": "it.db", "identity": Path("key")}),
+        ("lab status", {"action": "status", "stack": "home"}),
+        ("lab status --all", {"stack": None}),
+        ("lab down --keep", {"stack": "home", "keep": True}),
+        ("lab power cp off", {"machine": "cp", "state": "off"}),
     ],
 )
-def test_command_and_its_alias_do_the_same(line, alias_line, project, calls):
-    assert main(line.split()) == alias.main(alias_line.split()) == 0
-    options, alias_options = map(vars, calls)
-    assert alias_options.items() <= options.items()
+def test_action_gets_its_stack_and_arguments(line, expected, project, calls):
+    assert main(line.split()) == 0
+    assert expected.items() <= vars(calls[0]).items()
 
 
 def test_stack_comes_from_the_environment_and_the_lab_is_in_the_named_project(project, calls, monkeypatch):
     monkeypatch.setenv("PULUMI_STACK", "other")
-    monkeypatch.setenv("TARGET", "x86_64")
     monkeypatch.chdir(ROOT)
     assert main(["rehearse", "--project", str(project)]) == 0
     assert (calls[0].stack, calls[0].home, calls[0].from_rev) == ("other", project / ".lab", "")

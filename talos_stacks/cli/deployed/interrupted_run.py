@@ -5,12 +5,12 @@ A command's own plan needs the recovered state, so the recovery has a question o
 
 from collections.abc import Callable
 from typing import Any
+
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.lock_holders import current_holders
-from talos_stacks.engine.lock_holders import require_dead_holders
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateResource
-from talos_stacks.engine.errors import PulumiError
 
 Operations = list[dict[str, Any]]
 

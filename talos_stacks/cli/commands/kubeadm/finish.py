@@ -2,34 +2,21 @@
 
 import argparse
 import sys
-from collections.abc import Iterator
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress
-from talos_stacks.cli.commands.kubeadm.cleanup import clean_up
-from talos_stacks.cli.commands.kubeadm.cleanup import inspect_migration
+
+from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress, clean_up, inspect_migration
 from talos_stacks.cli.commands.kubeadm.key_copies import find_key_copies
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.rotate_ca import rotate
-from talos_stacks.cli.deployed.cluster_context import ClusterContext
-from talos_stacks.cli.deployed.cluster_context import load_context
-from talos_stacks.cli.deployed.cluster_context import run_async
-from talos_stacks.cli.options import SINGLE_STACK
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
-from talos_stacks.cli.options import add_output_option
-from talos_stacks.cli.options import add_stack_option
-from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.cli.output.terminal import print_json
-from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.output.terminal import stdout_to_stderr
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_output_option, add_stack_option
+from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
-from talos_stacks.lifecycle.updates.differences import Aspect
-from talos_stacks.lifecycle.updates.differences import Requirements
+from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
 from talos_stacks.state.properties import TOKEN
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY

@@ -2,23 +2,20 @@
 
 import argparse
 import re
-from collections.abc import Callable
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
-from talos_stacks.cli.commands.kubeadm.reading import STDIN
-from talos_stacks.cli.commands.kubeadm.reading import from_files
+
+from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
 from talos_stacks.core.environment import StackName
 from talos_stacks.core.errors import CliError
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Location
-from talos_stacks.findings import format_path
+from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
-from talos_stacks.machinery.releases.versions import Version
-from talos_stacks.machinery.releases.versions import read_version
+from talos_stacks.machinery.releases.versions import Version, read_version
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.topology.types import LABEL
+
 
 def add_shared_options(parser: argparse.ArgumentParser, *, waiver: str, waiver_help: str) -> None:
     """Add the input files, --kubeconfig, --talos, --waive and --force. ``waiver`` is the metavar of what is waived."""

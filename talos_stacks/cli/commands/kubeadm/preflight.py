@@ -2,34 +2,29 @@
 
 import argparse
 from collections.abc import Iterator
-from datetime import UTC
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+
 from talos_stacks.cli.commands.kubeadm.collect import collect_from_cluster
-from talos_stacks.cli.commands.kubeadm.options import add_shared_options
-from talos_stacks.cli.commands.kubeadm.options import finding_json
-from talos_stacks.cli.commands.kubeadm.options import read_objects
+from talos_stacks.cli.commands.kubeadm.options import add_shared_options, finding_json, read_objects
 from talos_stacks.cli.commands.kubeadm.reading import STDIN
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
-from talos_stacks.cli.options import add_output_option
-from talos_stacks.cli.output.terminal import colorize
-from talos_stacks.cli.output.terminal import print_json
-from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.options import Parsers, add_command, add_output_option
+from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Severity
-from talos_stacks.migration.kubeadm.preflight import CHECKS
-from talos_stacks.migration.kubeadm.preflight import TOKEN_FILE
-from talos_stacks.migration.kubeadm.preflight import MigrationTarget
-from talos_stacks.migration.kubeadm.preflight import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight import Report
-from talos_stacks.migration.kubeadm.preflight import preflight
-from talos_stacks.migration.kubeadm.preflight import read_token
-from talos_stacks.migration.kubeadm.preflight import remediation_files
+from talos_stacks.migration.kubeadm.preflight import (
+    CHECKS,
+    TOKEN_FILE,
+    MigrationTarget,
+    PreflightCluster,
+    Report,
+    preflight,
+    read_token,
+    remediation_files,
+)
 
 _EXIT_FINDINGS = 2
 _EVIDENCE = r"""

@@ -1,25 +1,20 @@
 """`talos-stacks take`: put a pull request's stack files and patches into a checkout of its target branch."""
 
 import argparse
+
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.take.checkout import written
 from talos_stacks.cli.commands.take.guard import accepted_changes
-from talos_stacks.cli.commands.take.inputs import is_always_taken
-from talos_stacks.cli.commands.take.inputs import request_inputs
-from talos_stacks.cli.commands.take.inputs import tree_inputs
-from talos_stacks.cli.commands.take.secret_uses import check_secret_uses
-from talos_stacks.cli.commands.take.secret_uses import render_stacks
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_command
-from talos_stacks.cli.options import resolve_project
-from talos_stacks.cli.output.confirm import add_yes_option
-from talos_stacks.cli.output.confirm import confirm
+from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs
+from talos_stacks.cli.commands.take.secret_uses import check_secret_uses, render_stacks
+from talos_stacks.cli.options import Parsers, add_command, resolve_project
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.findings import FindingsError
 from talos_stacks.topology.stackfile import StackFileError
-from talos_stacks.engine.preview import PulumiPreview
 
 _ABOUT = """Overwrite the stack files and patches with the result of merging a pull request into HEAD. A CI job runs
 this in a fresh checkout of the target branch, before a preview with credentials.

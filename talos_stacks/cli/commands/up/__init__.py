@@ -3,36 +3,33 @@
 import argparse
 from collections.abc import Sequence
 from pathlib import Path
+
 from talos_stacks.cli.commands.up.all_stacks import update_all
 from talos_stacks.cli.commands.up.migrate_option import migrate_environment
-from talos_stacks.cli.commands.up.planning import UpdateRequest
-from talos_stacks.cli.commands.up.planning import open_for_update
+from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
 from talos_stacks.cli.commands.up.stack_update import update_stack
-from talos_stacks.cli.commands.up.time_limit import deadline_environment
-from talos_stacks.cli.commands.up.time_limit import start_deadline
-from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.commands.up.time_limit import deadline_environment, start_deadline
+from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.pulumi import pulumi_stack
-from talos_stacks.cli.options import SINGLE_STACK
-from talos_stacks.cli.options import Parsers
-from talos_stacks.cli.options import add_all_option
-from talos_stacks.cli.options import add_command
-from talos_stacks.cli.options import add_stack_option
-from talos_stacks.cli.options import selected_stack
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_all_option,
+    add_command,
+    add_stack_option,
+    selected_stack,
+)
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.flags import flag_names
-from talos_stacks.engine.flags import flag_values
-from talos_stacks.engine.flags import without_flag
-from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE
-from talos_stacks.engine.saved_plans.plan_origin import require_fresh
+from talos_stacks.engine.flags import flag_names, flag_values, without_flag
+from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE, require_fresh
 from talos_stacks.engine.saved_plans.saved_erasures import plan_file
 from talos_stacks.engine.stack_errors import precheck_error
-from talos_stacks.cli.deployed.backend import as_cli_error
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
 _REJECTED = {

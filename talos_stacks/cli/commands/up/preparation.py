@@ -3,42 +3,34 @@
 import asyncio
 import sys
 from contextlib import suppress
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed import labs
+
+from talos_stacks.cli.deployed import backend, labs
+from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.interrupted_run import confirm_recovery
-from talos_stacks.cli.deployed.interrupted_run import pending_operations
+from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
 from talos_stacks.cli.deployed.pulumi import pulumi_stack
-from talos_stacks.cli.output.terminal import print_question
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.all_stacks import valid_topologies
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.cli.project.stackfile import has_encrypted_values
+from talos_stacks.cli.project.stackfile import StackFile, has_encrypted_values
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.lock_holders import current_holders
-from talos_stacks.engine.lock_holders import require_dead_holders
-from talos_stacks.engine.passphrase import PASSPHRASE
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.passphrase import has_passphrase
-from talos_stacks.engine.ports.port_access import close_leftover_ports
-from talos_stacks.engine.ports.port_access import closing_ports_if_locked
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
+from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
+from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.recovery.pending_operations import can_leave_orphan
-from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.stack import is_cloud
+from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud
 from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import talos_servers
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers
 from talos_stacks.topology import Topology
-from talos_stacks.cli.deployed.backend import as_cli_error
-from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.stack import NO_STACK
+
 
 def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:
     """Prepare the stack and return its state. Raises CliError."""
