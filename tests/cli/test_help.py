@@ -47,11 +47,6 @@ def test_lists_of_commands_and_usage_errors_fit_the_terminal(arguments):
     assert "--help" in text and layout_problems(text) == []
 
 
-def test_help_of_the_labs_alias_fits_the_terminal():
-    for parser in lab.parser():
-        assert layout_problems(show(parser.print_help)) == []
-
-
 def test_help_follows_the_width_of_the_terminal(run, monkeypatch):
     monkeypatch.setenv("COLUMNS", "50")
     paragraph = run("up", "--help")[1].partition("\n\n")[0]

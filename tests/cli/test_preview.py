@@ -4,74 +4,52 @@ import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 import yaml
-from talos_stacks.cli.commands.preview import changes
-from talos_stacks.cli.commands.preview import json_format
-from talos_stacks.cli.commands.preview import markdown
+
+from talos_stacks.cli.commands.preview import changes, json_format, markdown
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.preview.rollout import plan_of
-from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.preview.summary import VersionChange
-from talos_stacks.cli.commands.preview.text import lines
-from talos_stacks.cli.commands.preview.text import sections
+from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
+from talos_stacks.cli.commands.preview.text import lines, sections
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.plan import RolloutPlan
-from talos_stacks.lifecycle.rollout.plan import RolloutStep
-from talos_stacks.lifecycle.rollout.plan import StepKind
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.pending import compare_nodes
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
+from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machineconfig.impact import IMAGES
-from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.paths import ConfigPath
+from talos_stacks.machineconfig.impact_table import Impact
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machineconfig.value_changes import ValueChange
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.deployed import InstalledTalos
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.state.differences import Group
 from talos_stacks.state.host_outage import HostOutage
-from talos_stacks.state.machine_changes import SYSTEM_DISK
-from talos_stacks.state.machine_changes import Disk
-from talos_stacks.state.machine_changes import MachineChange
-from talos_stacks.state.machine_changes import ReportedVm
+from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.state.proxmox import VmMigration
-from talos_stacks.state.report import FoundConfig
-from talos_stacks.state.report import FoundTalos
-from talos_stacks.state.report import FoundWork
-from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report import FoundConfig, FoundTalos, FoundWork, ProgramReport
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli import updates
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
 from tests.compatibility.pins import assert_pinned_keys
-from tests.components.rollout.support import WORKERS
-from tests.components.rollout.support import lab_topology
-from tests.components.rollout.support import zoned_topology
+from tests.components.rollout.support import WORKERS, lab_topology, zoned_topology
 from tests.docs.examples import merge
 from tests.docs.outputs import assert_documented
 from tests.examples import lab_stack_file
 from tests.reports import fake_report
 from tests.topology.stacks import valid
-from tests.versions import CONTRACT_1_13
-from tests.versions import KUBERNETES
-from tests.versions import NEXT_KUBERNETES_PATCH
-from tests.versions import NEXT_TALOS_PATCH
-from tests.versions import TALOS
-from talos_stacks.engine.preview import PreviewStep
-from talos_stacks.engine.preview import PulumiPreview
-from talos_stacks.machineconfig.impact_table import Impact
-from talos_stacks.state.report.differences import Group
+from tests.versions import CONTRACT_1_13, KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, TALOS
 
 pytestmark = pytest.mark.slow
 

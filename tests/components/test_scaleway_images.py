@@ -2,25 +2,25 @@
 
 from dataclasses import replace
 from unittest.mock import AsyncMock
+
 import pulumi
 import pytest
+
 from talos_stacks.lifecycle.images import upload
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.state import StateIndex
 from talos_stacks.state.kept_settings import on_machine_platforms
 from talos_stacks.state.scaleway import boot_images
-from tests.advice.reading import named_in
-from tests.advice.reading import replaced_urns
-from tests.components.changes.support import deployed_resources
-from tests.components.changes.support import read_state
+from tests.advice.reading import named_in, replaced_urns
+from tests.components.changes.support import deployed_resources, read_state
 from tests.components.mocked import plain
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
-from talos_stacks.machineconfig.config_images import ConfigImages
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from typing import get_args
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.disk_tags import has_disk_tags
+from talos_stacks.state.proxmox import has_disk_tags
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, ScsiController, interface_of

@@ -8,7 +8,7 @@ from talos_stacks.core import tokens
 from talos_stacks.machinery.values import get
 from talos_stacks.platforms.proxmox.guests import VmIdentity
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.disk_tags import owned_disks
+from talos_stacks.state.proxmox import owned_disks
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL
 

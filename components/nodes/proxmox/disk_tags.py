@@ -5,14 +5,15 @@ The provider's list of disks then lacks those that were added later, and may hav
 
 import hashlib
 import re
-from dataclasses import dataclass
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import get_args
+
 from talos_stacks.findings import Path
 from talos_stacks.state.proxmox import DISK_TAG
 from talos_stacks.state.proxmox import has_disk_tags as has_disk_tags
 from talos_stacks.state.proxmox import owned_disks as owned_disks
 from talos_stacks.topology.platforms.proxmox.settings import CacheMode
+
 
 @dataclass(frozen=True)
 class WantedDisk:

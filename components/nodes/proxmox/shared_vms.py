@@ -6,45 +6,31 @@ So Pulumi ignores that list, a hook changes single disks, and the VM's tags reco
 """
 
 import asyncio
-from collections.abc import Collection
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import replace
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
+
 import pulumi
-from talos_stacks.clients.proxmox import Client
-from talos_stacks.clients.proxmox import ProxmoxError
-from talos_stacks.clients.proxmox_vm import Drive
-from talos_stacks.clients.proxmox_vm import ObservedVm
+
+from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.clients.proxmox_vm import Drive, ObservedVm
 from talos_stacks.engine.invocation import is_refreshing
-from talos_stacks.findings import NOTHING
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Path
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
-from talos_stacks.state.inputs import DISK_REVISION
-from talos_stacks.state.inputs import disk_revision
+from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state.inputs import DISK_REVISION, disk_revision
+from talos_stacks.state.proxmox import has_disk_tags
 from talos_stacks.state.update_records import needs_refresh
-from talos_stacks.topology import ProxmoxNode
-from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL
-from talos_stacks.topology.platforms.proxmox.settings import interface_of
-from talos_stacks.topology.platforms.proxmox.settings import key_of
-from talos_stacks.topology.platforms.proxmox.settings import serial_of
+from talos_stacks.topology import ProxmoxNode, Topology
+from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, interface_of, key_of, serial_of
+
 from .deployed import DeployedVm
 from .detached import DetachedDisks
 from .disk_tags import WantedDisk
-from .drives import DriveChanges
-from .drives import taken_slots
+from .drives import DriveChanges, taken_slots
 from .identity import identity_problem
-from .provider import settings_of
-from .provider import vm_of
-from .queries import Queries
-from .queries import warn_without_token
-from talos_stacks.state.disk_tags import has_disk_tags
+from .provider import settings_of, vm_of
+from .queries import Queries, warn_without_token
+
 
 @dataclass(frozen=True)
 class SharedVm:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.state.disk_tags import owned_disks
+from talos_stacks.state.proxmox import owned_disks
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.proxmox.settings import interface_of, key_of
 

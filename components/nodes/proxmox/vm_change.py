@@ -1,21 +1,18 @@
 """What one update does to a VM. The checks before the update and the check after it both compare this with the VM."""
 
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
+
 import pulumi
+
 from talos_stacks.clients.proxmox_vm import ObservedVm
-from talos_stacks.state.proxmox import VmMigration
+from talos_stacks.state.proxmox import VmMigration, has_disk_tags, owned_disks
 from talos_stacks.topology.platforms.proxmox import PLATFORM
-from ..inputs import changed_inputs
-from ..inputs import rebooting_keys
+
+from ..inputs import changed_inputs, rebooting_keys
 from .deployed import DeployedVm
 from .shared_vms import SharedVm
-from talos_stacks.state.disk_tags import has_disk_tags
-from talos_stacks.state.disk_tags import owned_disks
 
 _SMALL_DISKS = {"efiDisk": "efidisk0", "tpmState": "tpmstate0"}
 """The inputs of the other disks that the provider moves, with their keys in the VM's configuration."""

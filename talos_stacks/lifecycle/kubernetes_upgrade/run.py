@@ -48,7 +48,7 @@ from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.machineconfig.impact import effect_of_image
 from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, read_version
-from talos_stacks.state.report.differences import Group
+from talos_stacks.state.differences import Group
 
 
 class Gates:

@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.machinery.releases.versions import read_version
-from talos_stacks.state.report.differences import Group
+from talos_stacks.state.differences import Group
 
 
 @dataclass(frozen=True)

@@ -1,15 +1,12 @@
 """The order in which nodes change: control planes one at a time, then the workers zone by zone. Makes no calls."""
 
-from collections.abc import Collection
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
+
 from talos_stacks.findings import plural
 from talos_stacks.state.differences import Group as Group
-from talos_stacks.state.report.differences import Group
 
 if TYPE_CHECKING:
     from talos_stacks.topology import Node, Topology  # slow to import, and the provider does not need it

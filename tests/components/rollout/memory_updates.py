@@ -6,21 +6,21 @@ returned, even if the gate after it fails. It refreshes nothing, and a rotation 
 """
 
 import asyncio
-from dataclasses import dataclass
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
+
 import pulumi
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.time_limit import effective_deadline
 from talos_stacks.components.nodes.base import ProvisionedNode
 from talos_stacks.components.resources.node import talos_installation
-from talos_stacks.components.rollout.dependencies import MachineOrder
-from talos_stacks.components.rollout.dependencies import NodeOrder
+from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.machine_change import PowerBehavior
 from talos_stacks.components.update.unfinished_update import reject_obstacles
+
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Progress
@@ -28,35 +28,24 @@ from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.plan import RolloutPlan
-from talos_stacks.lifecycle.rollout.plan import UpdateFacts
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, UpdateFacts
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
-from talos_stacks.lifecycle.updates.catch_up import catch_up
-from talos_stacks.lifecycle.updates.catch_up import find_drift
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.pending import plan_changes
+from talos_stacks.lifecycle.updates.catch_up import catch_up, find_drift
+from talos_stacks.lifecycle.updates.pending import PendingChanges, plan_changes
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.state.deployed import AppliedConfig
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.deployed import InstalledTalos
+from talos_stacks.machineconfig.config_images import kubernetes_images
+from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.state.update_records import BegunUpdate
-from tests.components.changes.support import PLATFORM
-from tests.components.changes.support import errors
-from tests.components.changes.support import notes
-from tests.components.rollout.memory_program import STEP_ERRORS
-from tests.components.rollout.memory_program import run_program
+from tests.components.changes.support import PLATFORM, errors, notes
+from tests.components.rollout.memory_program import STEP_ERRORS, run_program
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.node_removal.in_memory import remove
-from tests.memory_cluster.machine import CLUSTER_NAME
-from tests.memory_cluster.machine import KUBERNETES
-from tests.memory_cluster.machine import VERSION
+from tests.memory_cluster.machine import CLUSTER_NAME, KUBERNETES, VERSION
 from tests.versions import CONTRACT_1_13
-from talos_stacks.machineconfig.config_images import kubernetes_images
 
 NODES = ("cp1", "w1", "w2", "w3")
 _MACHINES = (*NODES, "cp2", "cp3")

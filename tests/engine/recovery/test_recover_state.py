@@ -2,21 +2,17 @@
 
 import json
 from unittest.mock import Mock
+
 import httpx
 import pytest
+
 from talos_stacks.core import tokens
-from talos_stacks.engine.recovery.recover import recover
-from talos_stacks.engine.recovery.recover import run
-from talos_stacks.state.update_records import WRITTEN_BY
-from tests.cli.memory_pulumi import CORRUPT
-from tests.cli.memory_pulumi import MISSING
-from tests.cli.memory_pulumi import ROOT
-from tests.network import mock_http
-from tests.state.replacement import entry
-from tests.state.replacement import membership
-from tests.state.replacement import release
-from tests.state.replacement import vm
 from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.recovery.recover import recover, run
+from talos_stacks.state.update_records import WRITTEN_BY
+from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
+from tests.network import mock_http
+from tests.state.replacement import entry, membership, release, vm
 
 EARLIER = "2026-12-01T00:00:00Z"
 LATER = "2026-12-02T00:00:00Z"

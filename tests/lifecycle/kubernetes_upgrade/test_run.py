@@ -24,7 +24,7 @@ from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.machinery.releases.compatibility import DEFAULT_KUBERNETES
-from talos_stacks.state.report.differences import Group
+from talos_stacks.state.differences import Group
 from tests.documents import document
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, PLANES, KubernetesUpgrade, api
 from tests.lifecycle.stuck import stuck_on

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.scheduler import Slots
-from talos_stacks.state.report.differences import Group
+from talos_stacks.state.differences import Group
 from tests.components.rollout.support import settle
 
 ORDER = RolloutOrder(tuple(Group({f"{zone}{number}": "worker" for number in (1, 2, 3)}, limit=2) for zone in "ab"))

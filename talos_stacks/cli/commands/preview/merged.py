@@ -1,16 +1,13 @@
 """Merge the previews of several stacks, so that each change appears once."""
 
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
+
 from talos_stacks.cli.output.resource_kinds import describe_kind
 from talos_stacks.core.console.hints import address_hints_to
-from talos_stacks.state.proxmox import VmMigration
 from talos_stacks.machineconfig.impact_table import Impact
+from talos_stacks.state.proxmox import VmMigration
 
 Json = Mapping[str, Any]
 

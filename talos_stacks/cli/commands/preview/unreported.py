@@ -4,25 +4,21 @@ The program reports none before a node is configured, while a config is unknown,
 """
 
 from dataclasses import replace
-from talos_stacks.cli.commands.preview.rollout import removed_nodes
-from talos_stacks.cli.commands.preview.rollout import step_kinds
+
+from talos_stacks.cli.commands.preview.rollout import removed_nodes, step_kinds
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
-from talos_stacks.lifecycle.rollout.plan import StepKind
-from talos_stacks.lifecycle.updates.differences import DesiredConfigs
-from talos_stacks.lifecycle.updates.differences import find_differences
-from talos_stacks.lifecycle.updates.differences import unconfigured_members
-from talos_stacks.lifecycle.updates.found_work import with_found_work
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.pending import compare_nodes
-from talos_stacks.machinery import ConfigError
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.deployed import InstalledTalos
-from talos_stacks.state.differences import ClusterDifference
-from talos_stacks.state.differences import Differences
 from talos_stacks.engine.preview import PulumiPreview
+from talos_stacks.lifecycle.rollout.plan import StepKind
+from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
+from talos_stacks.lifecycle.updates.found_work import with_found_work
+from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
+from talos_stacks.machinery import ConfigError
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.state.differences import ClusterDifference, Differences
+
 
 def compare_without_state(stack: StackFile, digest: PulumiPreview) -> ClusterDifference | None:
     """Compare the stack file with an empty state. Return None if the file has no valid cluster."""

@@ -1,6 +1,7 @@
 """Tell the state whether the Proxmox VE guest with a node's VM ID is that node's VM. No guest is changed."""
 
 from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
@@ -9,15 +10,10 @@ from talos_stacks.engine.provider_credentials.credentials import store_credentia
 from talos_stacks.engine.recovery.pending_operations import has_orphans
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import did_you_mean
-from talos_stacks.platforms.proxmox.guests import MANUAL
-from talos_stacks.platforms.proxmox.guests import VmIdentity
-from talos_stacks.platforms.proxmox.guests import find_guests
-from talos_stacks.platforms.proxmox.guests import forget_command
-from talos_stacks.platforms.proxmox.guests import proxmox_vms
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
+from talos_stacks.platforms.proxmox.guests import MANUAL, VmIdentity, find_guests, forget_command, proxmox_vms
+from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.proxmox import with_accepted_uuid
-from talos_stacks.cli.deployed.backend import as_cli_error
+
 
 def forget_vm(stack: StackRef, target: PulumiStack, name: str) -> int:
     """Leave the state as a refresh would if no guest had the VM's ID. Raises CliError."""

@@ -8,45 +8,44 @@ import shlex
 import sys
 import time
 from collections.abc import Callable
+
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.confirmation import confirm_plan
 from talos_stacks.cli.commands.up.order_gate import with_order_warnings
-from talos_stacks.cli.commands.up.planning import PlannedUpdate
-from talos_stacks.cli.commands.up.planning import UpdateRequest
-from talos_stacks.cli.commands.up.planning import hold_to_saved_plan
-from talos_stacks.cli.commands.up.planning import plan_again
-from talos_stacks.cli.commands.up.planning import plan_update
+from talos_stacks.cli.commands.up.planning import (
+    PlannedUpdate,
+    UpdateRequest,
+    hold_to_saved_plan,
+    plan_again,
+    plan_update,
+)
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.commands.up.time_limit import exit_code
+from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.deployed.node_ports import can_reach_nodes
-from talos_stacks.cli.deployed.offline_hosts import fence_lines
-from talos_stacks.cli.deployed.offline_hosts import give_up
+from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
 from talos_stacks.cli.deployed.program_topology import with_program_topology
-from talos_stacks.cli.deployed.pulumi import prepare_update
-from talos_stacks.cli.deployed.pulumi import pulumi_stack
+from talos_stacks.cli.deployed.pulumi import prepare_update, pulumi_stack
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import find_open_records
-from talos_stacks.cli.deployed.update import new_log
-from talos_stacks.cli.deployed.update import run_update
+from talos_stacks.cli.deployed.update import new_log, run_update
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.flags import flag_values
-from talos_stacks.engine.flags import without_flag
-from talos_stacks.engine.lock_holders import blocking_holders
-from talos_stacks.engine.lock_holders import require_dead_holders
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.flags import flag_values, without_flag
+from talos_stacks.engine.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.engine.ports.port_access import closing_ports_if_locked
 from talos_stacks.engine.stack_errors import LOCKED
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.state import StateIndex
 from talos_stacks.state.report import OpenRecord
-from talos_stacks.cli.deployed.backend import as_cli_error
-from talos_stacks.engine.errors import PulumiError
+
 
 def update_stack(
     request: UpdateRequest, state: StateIndex | None = None, *, on_confirmed: Callable[[], object] = lambda: None
