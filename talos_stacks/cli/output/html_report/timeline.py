@@ -4,8 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from talos_stacks.cli.output.html_report import axis
-from talos_stacks.cli.output.html_report.axis import format_duration, format_seconds
+from talos_stacks.cli.output.html_report.axis import Axis, format_duration, format_seconds
 
 _NARROW_BAR, _WIDE_BAR = 260, 640
 """The least width of a bar in pixels, below and above the width at which page.css switches to the wide layout."""
@@ -67,22 +66,11 @@ class Box:
     title: str
 
 
-class Axis(axis.Axis):
-    """The axis of the times that occur in some lanes."""
-
-    def __init__(self, lanes: Sequence[Lane]) -> None:
-        super().__init__(_moments(lanes))
-
-    def ticks(self, limit: int = _NARROW_TICKS) -> list[tuple[float, str]]:
-        """Return the position and label of about ``limit`` round times, counting from 0:00."""
-        return super().ticks(limit)
-
-
 class Timeline:
     """Lays out lanes on a common axis."""
 
     def __init__(self, lanes: Sequence[Lane]) -> None:
-        self.axis, self._first = Axis(lanes), min(_moments(lanes), default=0.0)
+        self.axis, self._first = Axis(_moments(lanes)), min(_moments(lanes), default=0.0)
         self.states = {span.state for lane in lanes for span in lane.spans}
         self.states |= {mark.state for lane in lanes for mark in lane.marks}
         self.label_widths = sorted({_width(span.says) for lane in lanes for span in lane.spans})
