@@ -121,7 +121,7 @@ async def test_doctor_finds_a_machine_that_differs_from_its_record(lab, run, tmp
     assert (await asyncio.to_thread(run, "discover", "--write"))[0] == 0
     inventory = tmp_path / "hardware/office.json"
     inventory.write_text(inventory.read_text().replace("S1", "S2"))
-    monkeypatch.setattr(bare_metal, "new_nodes", lambda _: {"cp"})
+    monkeypatch.setattr(bare_metal, "_new_nodes", lambda _: {"cp"})
     subject = SimpleNamespace(prepared=prepare(read("office", tmp_path), None))
     (diagnosis,) = await asyncio.to_thread(list, bare_metal.check_hardware(subject))
     assert diagnosis.severity == Severity.ERROR and 'the serial number is "S1", not "S2"' in str(diagnosis)
