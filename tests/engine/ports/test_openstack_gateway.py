@@ -32,13 +32,13 @@ def project(monkeypatch: pytest.MonkeyPatch) -> Project:
     return result
 
 
-def gateway(
+def mock_stack(
     raw: Any,
     subnet: str = "mine",
     configured: tuple[PortForward, ...] = (),
     source: str = "198.51.100.0/24",
     port: int = 50000,
-) -> OpenStackGateway:
+) -> Mock:
     def resource(token: str, name: str, **fields: Any) -> Any:
         return {"urn": f"urn:pulumi:small::talos-stacks::{token}::{name}", "type": token, "custom": True, **fields}
 
@@ -50,8 +50,11 @@ def gateway(
             resource(tokens.CONFIGURATION_APPLY, forward.address, id="1", inputs={"node": forward.address})
         )
     config = {"talos-stacks:cluster": {"objectValue": raw}, "talos-stacks:openstackSecret": {"value": "secret"}}
-    stack = Mock(deployment=lambda: {"resources": resources}, config=lambda *_: config)
-    forwards = port_forwards.PortForwards(stack, load(raw), "secret", Purpose.REPAIR)
+    return Mock(deployment=lambda: {"resources": resources}, config=lambda *_: config)
+
+
+def gateway(raw: Any, *args: Any, **kwargs: Any) -> OpenStackGateway:
+    forwards = port_forwards.PortForwards(mock_stack(raw, *args, **kwargs), load(raw), "secret", Purpose.REPAIR)
     assert forwards and isinstance(forwards.gateway, OpenStackGateway)
     return forwards.gateway
 
@@ -98,7 +101,7 @@ async def test_forward_to_a_reset_node_is_closed(project: Project, monkeypatch: 
 
 
 def test_forward_to_a_node_that_reboots_after_its_reset_is_closed(project: Project) -> None:
-    with port_access.open_ports(gateway(cluster(), configured=(FIRST, SECOND))._stack) as resetting:
+    with port_access.open_ports(mock_stack(cluster(), configured=(FIRST, SECOND))) as resetting:
         assert project.open_ports > {40111, 50111, 50121}
         resetting.add(SECOND.address)
     assert project.open_ports == {40111, 50111}
@@ -144,7 +147,7 @@ def test_rebuild_leaves_the_permanent_forwards_that_it_found(
     mode: object, left_open: set[int], project: Project
 ) -> None:
     asyncio.run(gateway(cluster()).open({FIRST}))
-    with port_access.open_ports(gateway(cluster(mode))._stack, Purpose.REBUILD):
+    with port_access.open_ports(mock_stack(cluster(mode)), Purpose.REBUILD):
         assert project.open_ports > {50111, 50121}
     assert project.open_ports == left_open
 
@@ -193,7 +196,7 @@ def test_forwards_are_closed_before_a_destruction_deletes_their_ports(
 ) -> None:
     mine = gateway(cluster())
     asyncio.run(mine.open(BOTH))
-    monkeypatch.setattr(PulumiStack, "selected_by", lambda *_: mine._stack)
+    monkeypatch.setattr(PulumiStack, "selected_by", lambda *_: mock_stack(cluster()))
     if is_prepared:
         assert port_access.run_with_open_ports(Launch(["true", "destroy"], {})) == 0
     del project.inventory["mine-50111"], project.inventory["mine-50121"]
