@@ -218,9 +218,9 @@ STARTS_A_PROCESS = re.compile(
 OTHER_PROGRAMS = {
     "cli/commands/approval/workflow_run.py": "Git",
     "cli/commands/doctor/machine.py": "probes of the operating system",
-    "cli/commands/import_/programs.py": "the tool of an imported project",
-    "cli/commands/login/kubectl.py": "kubectl",
-    "cli/commands/manifests/helm.py": "Helm",
+    "migration/sources/secrets.py": "the tool of an imported project",
+    "cli/commands/login/credentials.py": "kubectl",
+    "machineconfig/helm/rendering.py": "Helm",
     "cli/commands/update/environment.py": "the installer",
     "cli/commands/update/workflow_copies.py": "Git",
     "cli/project/revisions.py": "Git",

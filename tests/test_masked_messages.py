@@ -11,9 +11,6 @@ import sushy
 from celpy.evaluation import CELEvalError, Evaluator
 
 from talos_stacks.cli.commands.import_.common import import_machines
-from talos_stacks.cli.commands.import_.programs import Program
-from talos_stacks.cli.commands.import_.rendered import run_renderer
-from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.clients.redfish import Redfish, RedfishError
 from talos_stacks.core.cel import Expression, ExpressionError
@@ -25,6 +22,8 @@ from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.diff import Change, format_change
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.migration.sources.rendered import run_renderer
+from talos_stacks.migration.sources.secrets import Program, SourceSecrets
 from talos_stacks.migration.talos import Machine
 from tests.e2e.support.small import small_cluster
 from tests.migration.talos.clusters import ExampleCluster, configurations

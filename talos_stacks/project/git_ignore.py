@@ -91,6 +91,6 @@ def _output(folder: Path, *arguments: str) -> bytes | None:
     variables = {name: value for name, value in os.environ.items() if not name.startswith("PULUMI_")}
     command = ["git", *arguments]
     try:
-        return subprocess.run(command, cwd=folder, env=variables, capture_output=True, check=True).stdout  # noqa: S603
+        return subprocess.run(command, cwd=folder, env=variables, capture_output=True, check=True).stdout
     except (OSError, subprocess.CalledProcessError):
         return None

@@ -121,7 +121,7 @@ class _Pip:
 
     def install(self, file: Path, *options: str) -> int:
         command = [*self._command, *options, "-r", str(file)]
-        result = subprocess.run(command, cwd=self._folder, env=self._variables, stdout=subprocess.DEVNULL, check=False)  # noqa: S603
+        result = subprocess.run(command, cwd=self._folder, env=self._variables, stdout=subprocess.DEVNULL, check=False)
         return result.returncode
 
     def install_entries(self, entries: Iterable[str], *options: str) -> int:

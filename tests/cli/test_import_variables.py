@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.cli.commands.import_.variables import names_in, parse_variables, substitute
+from talos_stacks.migration.sources.talhelper import names_in, parse_variables, substitute
 
 
 @pytest.mark.parametrize(

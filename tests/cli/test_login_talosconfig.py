@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.login.talosconfig import default_path, merge_context
+from talos_stacks.cli.commands.login.credentials import default_path, merge_context
 from talos_stacks.core.errors import CliError
 
 VALUES = {"endpoints": ["192.0.2.1"], "key": "bmV3"}

@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 import pytest_asyncio
 
-from talos_stacks.cli.commands.status import talos_support
+from talos_stacks.cli.commands.status import evaluate
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import state
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
@@ -81,7 +81,7 @@ async def test_watch_refreshes_until_interrupted(commands: Commands, monkeypatch
 
 
 async def test_healthy_cluster_has_every_column_filled(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(talos_support, "community_support", lambda *_: CommunitySupport.ENDED)
+    monkeypatch.setattr(evaluate, "community_support", lambda *_: CommunitySupport.ENDED)
     result = await commands.json("status", code=2)
     rows = {row["name"]: row for row in result["nodes"]}
     assert_pinned_keys("status", result)

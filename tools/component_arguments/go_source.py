@@ -42,7 +42,7 @@ class Module:
 def download(path: str, minor: str) -> Module:
     """Download the newest release of a module's minor version, such as ``v1.35``."""
     command = ["go", "mod", "download", "-json", f"{path}@{minor}"]
-    result = subprocess.run(command, capture_output=True, text=True, check=False, cwd=tempfile.gettempdir())  # noqa: S603
+    result = subprocess.run(command, capture_output=True, text=True, check=False, cwd=tempfile.gettempdir())
     module = json.loads(result.stdout or "{}")
     if "Dir" not in module:
         raise SourceError(f"cannot download {path}@{minor}: {module.get('Error') or result.stderr}")

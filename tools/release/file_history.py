@@ -70,7 +70,7 @@ def _content(blob: str) -> bytes:
 
 def _git(*arguments: str) -> bytes:
     command = ["git", *arguments]
-    return subprocess.run(command, cwd=_ROOT, capture_output=True, check=True).stdout  # noqa: S603
+    return subprocess.run(command, cwd=_ROOT, capture_output=True, check=True).stdout
 
 
 if __name__ == "__main__":

@@ -7,12 +7,17 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.configs.compare import diff_node, is_real_change, rendered_side, running_and_rendered
-from talos_stacks.cli.configs.difference import NodeDifference, one_sided_nodes
-from talos_stacks.cli.configs.render_input import RenderedConfig, RenderedStack
-from talos_stacks.cli.configs.render_input import read as read_folders
+from talos_stacks.cli.configs.compare import (
+    NodeDifference,
+    diff_node,
+    is_real_change,
+    one_sided_nodes,
+    rendered_side,
+    running_and_rendered,
+)
+from talos_stacks.cli.configs.render_folders import RenderedConfig, RenderedStack, SecretDifference, diff_secrets
+from talos_stacks.cli.configs.render_folders import read as read_folders
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.configs.secrets_file import SecretDifference, diff_secrets
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import keep_ports_open

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.render import patch_files
 from talos_stacks.cli.configs.compare import running_and_rendered
+from talos_stacks.cli.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option

@@ -9,9 +9,19 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
+from talos_stacks.cli.configs.render_folders import (
+    BOOTSTRAP_FILE,
+    FINAL,
+    MANIFEST,
+    ORIGINS,
+    SECRETS,
+    SECRETS_FILE,
+    Rendering,
+    format_objects,
+    format_secrets,
+    write,
+)
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.configs.secrets_file import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.options import (
     Parsers,
     add_command,

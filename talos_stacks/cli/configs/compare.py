@@ -1,25 +1,104 @@
-"""Prepare machine configs for comparison, each with a redacted copy that is safe to show."""
+"""Compare two machine configs of a node, and format their differences without any value that may be secret."""
 
-from talos_stacks.cli.configs.difference import NodeDifference
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.core.console.hints import address_hints
 from talos_stacks.core.errors import CliError
+from talos_stacks.findings import plural
 from talos_stacks.machineconfig.diff import (
+    SIGNS,
     Change,
     ComparableConfig,
     comparable_pair,
     compare_for_display,
+    format_change,
+    is_redacted,
     parse_documents,
     with_secret_paths,
 )
-from talos_stacks.machineconfig.immutable_fields import immutable_changes
+from talos_stacks.machineconfig.immutable_fields import ImmutableChange, immutable_changes
 from talos_stacks.machineconfig.paths import kind_of, without_indexes
 from talos_stacks.machineconfig.provenance.lookup import Cause
-from talos_stacks.machineconfig.redaction import (
-    Redacted,
-    secret_paths,
-)
+from talos_stacks.machineconfig.provenance.trace import MISSING
+from talos_stacks.machineconfig.redaction import Redacted, secret_paths
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node
+
+_COLORS = {"removed": "red", "changed": "yellow", "added": "green"}
+
+
+@dataclass(frozen=True)
+class NodeDifference:
+    """The differences for one node. `only` is `old` or `new` if the node exists on that side only."""
+
+    stack: str
+    node: str
+    changes: tuple[Change, ...] = ()
+    only: str = ""
+    fields: tuple[ImmutableChange, ...] = ()
+    """Changed fields that a running node or cluster does not read again."""
+    cause: Cause = field(default=lambda change: "", repr=False)
+
+    @property
+    def differs(self) -> bool:
+        """Whether there is any difference."""
+        return bool(self.changes or self.only)
+
+    @property
+    def read_once(self) -> tuple[ImmutableChange, ...]:
+        """The read-once fields that contain a reported change."""
+        return tuple(
+            field for field in self.fields if any(field.location.contains(change.location) for change in self.changes)
+        )
+
+    def lines(self, *, name_stack: bool = False) -> Iterator[str]:
+        """Yield the differences as text. `name_stack` prefixes the node with its stack."""
+        node = f"{self.stack}/{self.node}" if name_stack else self.node
+        if self.only:
+            kind = "removed" if self.only == "old" else "added"
+            yield f"{node}: {colorize(f'{SIGNS[kind]} the whole node', _COLORS[kind])}"
+            return
+        yield f"{colorize(node, 'bold')}: {plural(len(self.changes), 'difference')}"
+        for change in self.changes:
+            cause = self.cause(change)
+            yield f"  {colorize(format_change(change), _COLORS[change.kind])}" + (
+                f"  {colorize(cause, 'dim')}" if cause else ""
+            )
+        for read_once in self.read_once:
+            yield f"  {colorize(address_hints(f'! {read_once}'), 'yellow')}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the differences as JSON data."""
+        return {
+            "stack": self.stack,
+            "node": self.node,
+            "only": self.only or None,
+            "changes": [self._change_json(change) for change in self.changes],
+            "readOnce": [
+                {"path": str(read_once.location), "consequence": address_hints(read_once.consequence)}
+                for read_once in self.read_once
+            ],
+        }
+
+    def _change_json(self, change: Change) -> dict[str, Any]:
+        sides = {"old": change.old, "new": change.new}
+        return {
+            "path": str(change.location),
+            "kind": change.kind,
+            "secret": any(map(is_redacted, sides.values())),
+            **{side: value for side, value in sides.items() if value is not MISSING and not is_redacted(value)},
+            "cause": self.cause(change) or None,
+        }
+
+
+def one_sided_nodes(stack: str, old: Mapping[str, object], new: Mapping[str, object]) -> Iterator[NodeDifference]:
+    """Yield the nodes that exist on one side only."""
+    for name in sorted(old.keys() ^ new.keys()):
+        yield NodeDifference(stack, name, only="old" if name in old else "new")
 
 
 def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableConfig:

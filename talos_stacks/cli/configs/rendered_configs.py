@@ -6,11 +6,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from talos_stacks.cli.configs.stack_origins import stack_file_origin
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.masking import add_secrets
-from talos_stacks.findings import FindingsError, plural
+from talos_stacks.findings import FindingsError, Path, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError
 from talos_stacks.machineconfig.final_config import (
     SampledPaths,
@@ -38,8 +37,17 @@ from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_c
 from talos_stacks.state.kept_settings import in_machine_zones, on_machine_platforms
 from talos_stacks.topology import Node
 
-if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
+if TYPE_CHECKING:
     from talos_stacks.state.deployed import DeployedState
+
+
+def stack_file_origin(stack: StackFile, keys: Sequence[Path]) -> Origin:
+    """Return the line of the first of these keys that the stack file or one of its shared files has."""
+    if stack.has_own_program and not any(key in stack.lines for key in keys):
+        return Origin("", title="the program's topology")
+    key = next((key for key in keys if key in stack.lines), keys[-1])
+    location = stack.origins.location_of(key)
+    return Origin(location.file, location.line, folder="")
 
 
 @dataclass(frozen=True)

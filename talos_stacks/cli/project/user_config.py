@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import locks
 from talos_stacks.machinery import ConfigError
@@ -24,6 +23,7 @@ from talos_stacks.machinery.yaml.load import (
     line,
     value_of,
 )
+from talos_stacks.project.texts import read_text_file
 
 
 @contextmanager

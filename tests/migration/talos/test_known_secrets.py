@@ -10,8 +10,7 @@ from urllib.parse import quote, quote_plus
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.import_.encrypted import read_source
-from talos_stacks.cli.commands.import_.programs import Program
+from talos_stacks.migration.sources.secrets import Program, read_source
 from talos_stacks.migration.talos import KnownSecrets
 
 

@@ -7,13 +7,13 @@ from subprocess import CompletedProcess
 import pytest
 
 from talos_stacks.cli.commands.import_ import final_check
-from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.main import main
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import PASSPHRASE
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
+from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.manifest_secrets import find_secret_spans
 from talos_stacks.simulator.lab.secret_formats import formatted_secrets

@@ -8,10 +8,9 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.import_.topf_project import read_project
-from talos_stacks.cli.commands.import_.topf_templates import read_template
 from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.placeholder import machine_secrets
+from talos_stacks.migration.sources.topf import read_project, read_template
 from tests.migration.talos.clusters import bundle
 from tests.migration.talos.projects import PROJECTS, Project, write_project
 

@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from talos_stacks.cli.commands.kubeadm.secrets_encryption import NAMESPACE, recorded_fingerprint, rewrite_secrets
+from talos_stacks.cli.commands.kubeadm.cleanup import NAMESPACE, recorded_fingerprint, rewrite_secrets
 from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inventory, managers
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers
 from talos_stacks.clients.kubernetes.drain import DrainError

@@ -3,8 +3,7 @@
 import argparse
 import os
 
-from talos_stacks.cli.commands.approval.plan_id import PlanId, digest_states
-from talos_stacks.cli.commands.approval.workflow_run import WorkflowRun
+from talos_stacks.cli.commands.approval.workflow_run import PlanId, WorkflowRun, digest_states
 from talos_stacks.cli.commands.comment.host import GitHostError, client_for_ci
 from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project
 from talos_stacks.cli.output.terminal import print_progress, print_result

@@ -1,16 +1,57 @@
-"""Check, in the job that applies them, that saved plans are approved and still hold."""
+"""The ID with which a user approves the plans of a workflow run, and the check that those plans still hold."""
 
+import hashlib
 import io
+import json
 import re
 import subprocess
 import zipfile
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Self
 
-from talos_stacks.cli.commands.approval.plan_id import PlanId, digest_states
 from talos_stacks.cli.commands.comment.host import GitHostClient, require_variable
+from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.saved_plans.plan_origin import digest_state
+from talos_stacks.state import StateIndex
+
+_DIGEST_LENGTH = 12
+_FORMAT = re.compile(rf"([1-9][0-9]*)-([1-9][0-9]*)-([0-9a-f]{{{_DIGEST_LENGTH}}})")
+
+
+@dataclass(frozen=True)
+class PlanId:
+    """One set of plans. A repeated job makes other plans, and so has another ID."""
+
+    run: str
+    attempt: str
+    states: str
+    """The digest of the states that the plans start from."""
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Read an ID that a user has pasted. Raises CliError."""
+        match = _FORMAT.fullmatch(text.strip())
+        if match is None:
+            raise CliError(
+                f"{text!r} is not a plan ID such as 8123456789-1-5f2c9e01ab34; copy it from the summary of the run"
+                " that made the plans"
+            )
+        return cls(*match.groups())
+
+    def __str__(self) -> str:
+        """The ID as users see it."""
+        return f"{self.run}-{self.attempt}-{self.states}"
+
+
+def digest_states(stacks: Sequence[StackRef]) -> str:
+    """Return one digest of the stacks' states. Raises CliError."""
+    states = {stack.name: digest_state(StateIndex(backend.resources(stack))) for stack in stacks}
+    return hashlib.sha256(json.dumps(states, sort_keys=True).encode()).hexdigest()[:_DIGEST_LENGTH]
+
 
 _PLANNING_EVENTS = ("push", "workflow_dispatch")
 """Any other event, such as a pull request, can run a changed copy of the workflow."""
@@ -86,4 +127,4 @@ class WorkflowRun:
 
     def _git(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
         command = ["git", *arguments]
-        return subprocess.run(command, cwd=self._folder, capture_output=True, encoding="utf-8", check=False)  # noqa: S603
+        return subprocess.run(command, cwd=self._folder, capture_output=True, encoding="utf-8", check=False)

@@ -9,8 +9,8 @@ from typing import NoReturn
 from talos_stacks.cli.commands.comment.host import GitHostClient, GitHostError, client_for_ci, first_line
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress, print_verbatim
-from talos_stacks.cli.project.texts import read_input
 from talos_stacks.core.errors import CliError
+from talos_stacks.project.texts import read_input
 
 _ABOUT = """Post a text as a comment on the pull or merge request that the current CI pipeline runs for. An
 existing comment with the same first line is updated instead, so each stack has one comment.

@@ -7,18 +7,17 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from talos_stacks.cli.commands.discover.disks import ask_for_disk
-from talos_stacks.cli.commands.discover.display import format_machines, plain
-from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
-from talos_stacks.cli.commands.discover.nodes import complete, nodes_by_address
-from talos_stacks.cli.commands.discover.records import (
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, format_machines, plain
+from talos_stacks.cli.commands.discover.nodes import (
+    complete,
     names_by_address,
+    nodes_by_address,
     read_known,
     records_by_node,
     without_other_machines,
 )
-from talos_stacks.cli.commands.discover.scan import Scan, scan
-from talos_stacks.cli.commands.discover.targets import parse_targets
+from talos_stacks.cli.commands.discover.scan import Scan, parse_targets, scan
+from talos_stacks.cli.commands.discover.settings import ask_for_disk
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
 from talos_stacks.cli.deployed import labs, running_configs, state
 from talos_stacks.cli.options import (
@@ -93,7 +92,7 @@ def run(options: argparse.Namespace) -> int:
     elif options.role:
         raise CliError("--role names the role of the nodes that --write adds; add --write")
     if stack and options.boot:
-        from talos_stacks.cli.commands.discover.boot import boot_new_servers  # slow to import
+        from talos_stacks.cli.commands.discover.scan import boot_new_servers  # slow to import
 
         boot_new_servers(stack)
     if not options.targets:

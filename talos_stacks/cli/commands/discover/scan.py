@@ -1,13 +1,16 @@
-"""Read the machines at some addresses, concurrently."""
+"""Read the machines at the addresses that the user names, and boot those with a BMC. Nothing else is contacted."""
 
 import asyncio
 import errno
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network, ip_interface
+from typing import Any
 
-from talos_stacks.cli.commands.discover.display import plain
-from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
+from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, plain
+from talos_stacks.cli.deployed import bmcs
 from talos_stacks.cli.output.terminal import print_progress, warn
+from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, TalosError
 from talos_stacks.clients.talos.hardware import read_addresses, read_hardware, read_routes
 from talos_stacks.clients.talos.system import read_system
@@ -15,6 +18,77 @@ from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import plural
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.platforms.bare_metal.servers import GUIDE, check_redfish_extra
+from talos_stacks.topology import Topology, TopologyError
+from talos_stacks.topology.loader import load_for_boot
+from talos_stacks.topology.node_ranges import expand_nodes, mapping
+from talos_stacks.topology.platforms import platform_secrets
+
+MAX_SUBNET_SIZE = 4096
+
+
+def parse_targets(words: Iterable[str]) -> dict[str, bool]:
+    """Return each address, and whether it was named itself rather than by its subnet. Raises CliError."""
+    targets: dict[str, bool] = {}
+    errors = []
+    for word in ",".join(words).replace(",", " ").split():
+        try:
+            network = _parse(word)
+        except ValueError as error:
+            errors.append(f"{word} {error}")
+            continue
+        for address in map(str, network.hosts()):
+            targets[address] = targets.get(address) or network.num_addresses == 1
+    if errors:
+        raise CliError("\n".join(errors))
+    return targets
+
+
+def _parse(word: str) -> IPv4Network | IPv6Network:
+    try:
+        interface = ip_interface(word)
+    except ValueError:
+        raise ValueError("is not an IP address or a subnet; use the form 192.168.1.121 or 192.168.1.0/24") from None
+    network = interface.network
+    if interface.ip != network.network_address:
+        raise ValueError(f"is neither an address nor a subnet; use {interface.ip} or {network}")
+    if network.num_addresses > MAX_SUBNET_SIZE:
+        raise ValueError(f"has more than {MAX_SUBNET_SIZE} addresses; name smaller subnets, or the addresses")
+    if interface.ip.is_unspecified or interface.ip.is_multicast or "%" in word:
+        raise ValueError("cannot be the address of a node; use the address that the machine's console shows")
+    return network
+
+
+def boot_new_servers(stack: StackFile) -> None:
+    """Bring them into maintenance mode. No disk is written, and no server loses power. Raises CliError."""
+    source = bmcs.stack_with_bmcs(stack)
+    try:
+        topology = load_for_boot(source.cluster)
+    except TopologyError as error:
+        raise CliError(source.format_findings(error.findings)) from None
+    names = _undiscovered(source.cluster)
+    if not names:
+        raise CliError(f"--boot: no node of {stack.name} has a bmc and lacks an installDisk; see {GUIDE}")
+    if problem := next(check_redfish_extra(topology), None):
+        raise CliError(problem)
+    if errors := asyncio.run(_boot(topology, names, bmcs.read_secrets(stack, platform_secrets(topology)))):
+        raise CliError(errors)
+
+
+def _undiscovered(cluster: Mapping[str, Any]) -> set[str]:
+    """Return the nodes that no update can have configured, because it requires an install disk."""
+    nodes = map(mapping, expand_nodes(cluster).cluster["nodes"])
+    return {node["name"] for node in nodes if node.get("bmc") and not (node.get("installDisk") or node.get("retire"))}
+
+
+async def _boot(topology: Topology, names: Collection[str], secrets: Mapping[str, str]) -> str:
+    from talos_stacks.lifecycle.servers.run import ServerControl, boot_together  # needs sushy
+
+    options = WaitOptions(timeout=topology.rollout.timeout, report=print_progress)
+    nodes = (node for node in topology.nodes if node.name in names)
+    return await boot_together({ServerControl(topology, node, secrets, None, options): True for node in nodes})
+
 
 _CONCURRENCY = 128  # macOS allows a process 256 open files
 _CONNECT_SECONDS = 4.0  # enough for two lost packets

@@ -1,19 +1,85 @@
 """Work out the keys that a group of identical machines lacks: the install disk, the volumes' disks and the link."""
 
 import json
+import re
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from talos_stacks.cli.commands.discover import disks
-from talos_stacks.cli.commands.discover.display import describe_disk, plain
-from talos_stacks.cli.commands.discover.machine import DiscoveredMachine
+from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, DiscoveredMachine, describe_disk, plain
+from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.clients.talos.hardware import Disk
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.inspection.disks import select_disks
 from talos_stacks.lifecycle.inspection.fit import data_fault, foreign_formats
+from talos_stacks.machineconfig.templates.context import cel_terms
 from talos_stacks.migration.yaml_writer import Blank
+from talos_stacks.topology.disks import Disk as Selector
 from talos_stacks.topology.disks import is_volume_of_role
 from talos_stacks.topology.node_ranges import machine_types, mapping
+
+_MIN_SIZE = 4 << 30  # bytes: below this, the boot partitions and the smallest EPHEMERAL cannot fit
+_PLAIN_TEXT = re.compile(r"[ -z]+")
+"""Printable ASCII without braces, which start a template expression."""
+
+
+def candidates(machine: DiscoveredMachine) -> list[Disk]:
+    """Return the disks that Talos can write to, without the boot medium."""
+    return [
+        disk
+        for disk in machine.drives
+        if disk.size >= _MIN_SIZE and disk.transport not in NOT_LOCAL
+        if not (disk.readonly or machine.is_boot_medium(disk))
+    ]
+
+
+def obvious_choice(disks: Sequence[Disk]) -> Disk | None:
+    """Return the only candidate that is not on USB. A USB disk may be a boot medium that is not recognized."""
+    internal = [disk for disk in disks if disk.transport != "usb"]
+    return internal[0] if len(internal) == 1 else None
+
+
+def selector_for(machine: DiscoveredMachine, disk: Disk, *, is_shared: bool) -> dict[str, str] | None:
+    """Return a selector that matches only this disk. Identical machines share a bus path, but no serial number."""
+    for key, value in _identifiers(disk, is_shared=is_shared):
+        if _PLAIN_TEXT.fullmatch(value) and matching_disks(machine, {key: value}) == [disk]:
+            return {key: value}
+    return None
+
+
+def matching_disks(machine: DiscoveredMachine, raw: object) -> list[Disk] | None:
+    """Return the disks that a selector of the stack file matches, or None if it is invalid or marked as ambiguous.
+
+    A selector with a wildcard is invalid, so no text from a machine can become a pattern.
+    """
+    try:
+        selector = Selector.model_validate({"path": raw} if isinstance(raw, str) else raw)
+    except ValueError:
+        return None
+    return None if selector.ambiguous else select_disks(" && ".join(cel_terms(selector)), machine.hardware.disks)
+
+
+def ask_for_disk(question: str, options: Sequence[str]) -> int | None:
+    """Return the index of the option that the user chooses. There is no default, and without a terminal no answer."""
+    if not sys.stdin.isatty():
+        return None
+    numbers = [str(number) for number in range(1, len(options) + 1)]
+    print_progress("\n".join(["", question, *(f"  {number}  {text}" for number, text in enumerate(options, 1))]))
+    while True:
+        print_question("Its number, or nothing to decide later:")
+        if not (line := terminal_clock.read_answer()):
+            raise KeyboardInterrupt
+        if not (answer := line.strip()) or answer in numbers:
+            return numbers.index(answer) if answer else None
+
+
+def _identifiers(disk: Disk, *, is_shared: bool) -> Iterator[tuple[str, str]]:
+    yield from [("busPath", disk.bus_path)] if is_shared else []
+    yield from (("serial", disk.serial), ("wwid", disk.wwid), ("uuid", disk.uuid), ("busPath", disk.bus_path))
+    yield from (("path", link) for link in sorted(disk.symlinks))
+
 
 Ask: TypeAlias = Callable[[str, tuple[str, ...]], int | None]
 """Takes a question and its options, and returns the index of the answer, or None."""
@@ -117,7 +183,7 @@ class _DiskSettings:
         """Return whether a selector stays, and report one that stays although it is wrong."""
         if selector is None:
             return False
-        matches = disks.matching_disks(self._machine, selector)
+        matches = matching_disks(self._machine, selector)
         problem = "" if matches is None else self._mismatch(matches, installs=installs)
         erases_data = installs and any(map(self._has_data, matches or ()))
         if (problem or erases_data) and self._member.is_new:
@@ -145,7 +211,7 @@ class _DiskSettings:
         """Talos stays on the disk that it is installed on, also in maintenance mode."""
         system = [disk for disk in self._machine.drives if disk.dev_path == self._machine.hardware.system_disk]
         options = system or self._free_disks()
-        disk = system[0] if system and self._machine.is_configured else disks.obvious_choice(options)
+        disk = system[0] if system and self._machine.is_configured else obvious_choice(options)
         if disk and self._has_data(disk):
             disk = None
         disk = disk or self._ask("Which disk should Talos ERASE and install to on {}?", options)
@@ -165,19 +231,19 @@ class _DiskSettings:
     def _select_data_disk(self, key: str, is_last: bool) -> object:
         options = [disk for disk in self._free_disks() if disk.dev_path != self._machine.hardware.system_disk]
         is_obvious = is_last and not self._is_undecided and not any(map(self._machine.contents, options))
-        disk = disks.obvious_choice(options) if is_obvious else None
+        disk = obvious_choice(options) if is_obvious else None
         question = f"Which disk is {key.replace('{', '{{').replace('}', '}}')} on {{}}?"
         return self._selector(key, disk or self._ask(question, options), options)
 
     def _free_disks(self) -> list[Disk]:
-        return [disk for disk in disks.candidates(self._machine) if disk not in self._taken]
+        return [disk for disk in candidates(self._machine) if disk not in self._taken]
 
     def _ask(self, question: str, options: Sequence[Disk]) -> Disk | None:
         return self._choose(self._machine, question, options) if options else None
 
     def _selector(self, key: str, disk: Disk | None, options: Sequence[Disk]) -> object:
         """Return the selector of the chosen disk, or a blank that `check` rejects."""
-        if disk and (selector := disks.selector_for(self._machine, disk, is_shared=self._is_shared)):
+        if disk and (selector := selector_for(self._machine, disk, is_shared=self._is_shared)):
             self._taken.append(disk)
             return selector
         if disk:
@@ -192,7 +258,7 @@ class _DiskSettings:
         return Blank("run `talos-stacks discover --write` to choose the disk", {"serial": key})
 
     def _describe(self, disk: Disk) -> str:
-        selector = disks.selector_for(self._machine, disk, is_shared=self._is_shared)
+        selector = selector_for(self._machine, disk, is_shared=self._is_shared)
         return f"{json.dumps(selector)} for {disk.dev_path}" if selector else f"a selector for {disk.dev_path}"
 
 

@@ -6,9 +6,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from talos_stacks.cli.commands.etcd.decrypt import add_identity_option, read_identity
-from talos_stacks.cli.commands.etcd.restore_backup import RestoreBackup
-from talos_stacks.cli.commands.etcd.restore_checkpoint import RestoreCheckpoint
-from talos_stacks.cli.commands.etcd.restore_origin import OPTION, check_origin
+from talos_stacks.cli.commands.etcd.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks

@@ -4,9 +4,7 @@ import argparse
 import asyncio
 from ipaddress import IPv4Address
 
-from talos_stacks.cli.commands.import_.attributes import first_ipv4
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.encrypted import documents_in
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.options import Parsers, add_command, add_talosconfig_option
@@ -18,6 +16,8 @@ from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.releases.versions import parse_tag
+from talos_stacks.migration.sources.attributes import first_ipv4
+from talos_stacks.migration.sources.secrets import documents_in
 from talos_stacks.migration.talos import Machine, images_in
 
 _ABOUT = """Get the list of nodes from a control plane, then read each node's machine config, system disk, Talos

@@ -9,10 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.import_.final_check import check_before_writing, check_kept_stack_file, stack_secrets
-from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.commands.kubeadm.options import finding_json, parse_stack_name
-from talos_stacks.cli.configs.compare import running_and_rendered
-from talos_stacks.cli.configs.difference import NodeDifference
+from talos_stacks.cli.configs.compare import NodeDifference, running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.options import StoreStack, add_output_option, resolve_project
@@ -24,6 +22,7 @@ from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machinery.releases.versions import Version, parse_tag
+from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster
 from talos_stacks.project import is_project, stack_names
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY

@@ -3,14 +3,16 @@
 import argparse
 from typing import Any
 
-from talos_stacks.cli.commands.import_ import pulumi_resources, talos_provider, tofu
+from talos_stacks.cli.commands.import_ import tofu
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options
-from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import walk
 from talos_stacks.migration.shapes import Required, list_of, record, shape_errors
+from talos_stacks.migration.sources import resources as pulumi_resources
+from talos_stacks.migration.sources import resources as talos_provider
+from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.state import StateIndex, StateResource, is_secret
 
 _RESOURCE = record(urn=Required(str), type=Required(str), inputs=dict, outputs=dict, propertyDependencies=dict)

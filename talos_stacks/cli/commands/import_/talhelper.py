@@ -8,9 +8,13 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.encrypted import SourceFile, documents_in, read_source
-from talos_stacks.cli.commands.import_.programs import Program
-from talos_stacks.cli.commands.import_.rendered import (
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.core.errors import CliError
+from talos_stacks.findings import Path as KeyPath
+from talos_stacks.machineconfig.paths import leaves
+from talos_stacks.machinery.values import get
+from talos_stacks.machinery.yaml.editing import Comments, comments_of
+from talos_stacks.migration.sources.rendered import (
     images_near,
     machines_of_hosts,
     nodes_in,
@@ -18,23 +22,21 @@ from talos_stacks.cli.commands.import_.rendered import (
     run_renderer,
     schematics_near,
 )
-from talos_stacks.cli.commands.import_.source_secrets import (
+from talos_stacks.migration.sources.secrets import (
+    Program,
     Secret,
+    SourceFile,
     SourceSecrets,
     booleans_by_key,
+    documents_in,
     is_setting,
+    read_source,
     short_values_in_context,
 )
-from talos_stacks.cli.commands.import_.talos_files import unused_files
-from talos_stacks.cli.commands.import_.variables import names_in, parse_variables, substitute
-from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.core.errors import CliError
-from talos_stacks.findings import Path as KeyPath
-from talos_stacks.machineconfig.paths import leaves
-from talos_stacks.machinery.values import get
-from talos_stacks.machinery.yaml.editing import Comments, comments_of
+from talos_stacks.migration.sources.talhelper import names_in, parse_variables, substitute
+from talos_stacks.migration.sources.talos_files import unused_files
 from talos_stacks.migration.talos import SourcePatch, images_in
+from talos_stacks.project.texts import read_text_file
 
 _ABOUT = """Run talhelper to render the machine configs of a talconfig.yaml, with the secrets and variables next to
 it, and create a stack from them. Values from SOPS files become secrets of the stack. So do other

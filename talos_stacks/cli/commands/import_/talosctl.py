@@ -6,10 +6,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.encrypted import SourceFile, is_encrypted, read_source
-from talos_stacks.cli.commands.import_.rendered import images_near, schematics_near
-from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
-from talos_stacks.cli.commands.import_.talos_files import (
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.core.errors import CliError
+from talos_stacks.machinery import ConfigError, Configuration
+from talos_stacks.migration.sources.rendered import images_near, schematics_near
+from talos_stacks.migration.sources.secrets import SourceFile, SourceSecrets, is_encrypted, read_source
+from talos_stacks.migration.sources.talos_files import (
     FileKind,
     files_in,
     kind_of_file,
@@ -17,12 +19,9 @@ from talos_stacks.cli.commands.import_.talos_files import (
     unread_patches,
     unused_files,
 )
-from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.core.errors import CliError
-from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.migration.talos import machines_in
 from talos_stacks.migration.talos.files import settings_of
+from talos_stacks.project.texts import read_text_file
 
 _ABOUT = """Create a stack from a directory of machine configs, including its subdirectories. The report names each
 Talos file that is not used.

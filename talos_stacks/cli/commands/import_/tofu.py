@@ -7,20 +7,21 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway, talos_provider
-from talos_stacks.cli.commands.import_.attributes import MissingAttributeError, address_of, instances_of
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.rendered import with_declared
-from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
 from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.cli.project.texts import read_input
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import values_under
 from talos_stacks.findings import format_path
 from talos_stacks.machinery.yaml.composer import describe_lookalike, find_foreign_text
 from talos_stacks.migration.shapes import Required, list_of, record, shape_errors
+from talos_stacks.migration.sources import openstack, proxmox, scaleway
+from talos_stacks.migration.sources import resources as talos_provider
+from talos_stacks.migration.sources.attributes import MissingAttributeError, address_of, instances_of
+from talos_stacks.migration.sources.rendered import with_declared
+from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.stack import check_machines
+from talos_stacks.project.texts import read_input
 from talos_stacks.topology.types import LABEL
 
 _NODES = " or ".join(talos_provider.NODE_KINDS)

@@ -7,25 +7,21 @@ from itertools import chain
 from pathlib import Path
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.encrypted import SourceFile, documents_in, read_source
-from talos_stacks.cli.commands.import_.programs import Program
-from talos_stacks.cli.commands.import_.rendered import (
-    images_near,
-    machines_of_hosts,
-    run_renderer,
-    schematics_near,
-)
-from talos_stacks.cli.commands.import_.source_secrets import (
-    Secret,
-    SourceSecrets,
-    booleans_by_key,
-    short_values_in_context,
-)
-from talos_stacks.cli.commands.import_.talos_files import unused_files
-from talos_stacks.cli.commands.import_.topf_project import TopfProject, read_project
-from talos_stacks.cli.commands.import_.topf_templates import read_template
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.findings import Finding, Location
+from talos_stacks.migration.sources.rendered import images_near, machines_of_hosts, run_renderer, schematics_near
+from talos_stacks.migration.sources.secrets import (
+    Program,
+    Secret,
+    SourceFile,
+    SourceSecrets,
+    booleans_by_key,
+    documents_in,
+    read_source,
+    short_values_in_context,
+)
+from talos_stacks.migration.sources.talos_files import unused_files
+from talos_stacks.migration.sources.topf import TopfProject, read_project, read_template
 from talos_stacks.migration.talos import images_in
 
 _ABOUT = """Run topf to render the machine configs of a directory with a topf.yaml, and create a stack from them.

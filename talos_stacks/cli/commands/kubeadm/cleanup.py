@@ -1,19 +1,18 @@
-"""Inspect a migrated cluster for kubeadm's leftovers, and clean up those that are safe to remove."""
+"""Find what is left of kubeadm in a migrated cluster and on this computer, and clean up what is safe to remove."""
 
-from collections.abc import Iterator
+import hashlib
+import os
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from http import HTTPStatus
+from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.kubeadm.secrets_encryption import (
-    NAMESPACE,
-    fingerprint,
-    recorded_fingerprint,
-    rewrite_secrets,
-)
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
-from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
+from talos_stacks.clients.talos import CredentialsError
+from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.health import etcd
@@ -22,8 +21,116 @@ from talos_stacks.lifecycle.health.polling import COMMAND_PROBE
 from talos_stacks.lifecycle.manifests.apply import describe_rejection
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS
+from talos_stacks.machinery import Bundle, parse_configuration
+from talos_stacks.machinery.clients import certificate_expiry
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, provider_names
+from talos_stacks.machinery.fields import SECRETBOX_KEY
+from talos_stacks.machinery.pem import convert_key, read_key
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
 from talos_stacks.migration.kubeadm.preflight.token import TYPE
+
+_KEYS: Mapping[str, str] = {
+    "k8s": "the Kubernetes CA key",
+    "k8s_aggregator": "the aggregator CA key",
+    "etcd": "the etcd CA key",
+    "k8s_service_account": "the service account key",
+}
+_SUFFIXES = (".key", ".conf")
+"""The suffixes of kubeadm's files that contain keys."""
+
+
+def find_key_copies(folders: Sequence[Path], bundle: Bundle) -> Iterator[tuple[Path, str]]:
+    """Yield each file under the folders that has a key that the cluster still trusts, with a description.
+
+    Hidden directories are skipped.
+    """
+    trusted = [(read_key(getattr(bundle, name).key).public_key(), label) for name, label in _KEYS.items()]
+    for path in dict.fromkeys(file for folder in folders for file in _candidate_files(folder)):
+        text = path.read_text(errors="replace", encoding="utf-8")
+        try:
+            key = None if path.suffix == ".conf" else read_key(convert_key(text)).public_key()
+        except ValueError:  # some other kind of file
+            continue
+        if (
+            description := next((label for public_key, label in trusted if public_key == key), "")
+            if key
+            else _describe_kubeconfig(text, bundle)
+        ):
+            yield path, description
+
+
+def _candidate_files(folder: Path) -> Iterator[Path]:
+    for root, folders, names in os.walk(folder):
+        folders[:] = sorted(name for name in folders if not name.startswith("."))
+        paths = (Path(root, name) for name in sorted(names) if name.endswith(_SUFFIXES))
+        yield from (path for path in paths if path.is_file())  # excludes broken symlinks
+
+
+def _describe_kubeconfig(text: str, bundle: Bundle) -> str:
+    """Describe a kubeconfig if it is for this cluster and has not expired. Otherwise return an empty string."""
+    try:
+        identity = Identity.of(text)
+        expiry = certificate_expiry(identity.crt.decode())
+    except (CredentialsError, ValueError):
+        return ""
+    if identity.ca.strip() != bundle.k8s.crt.strip().encode() or expiry < datetime.now(UTC):
+        return ""
+    return f"a kubeconfig that gives access to the cluster until {expiry:%Y-%m-%d}"
+
+
+NAMESPACE = "/api/v1/namespaces/kube-system"
+_KEY_ANNOTATION = "talos-stacks.dev/secrets-encrypted-with"
+"""The annotation on kube-system that records the key that all Secrets were written with."""
+
+
+def fingerprint(configurations: Iterable[str]) -> str | None:
+    """Return the fingerprint of the control planes' encryption keys: "" if none has a key, None if they disagree."""
+    keys = {_encryption_key(text) for text in configurations}
+    if len(keys) > 1:
+        return None
+    return "".join(hashlib.sha256(key.encode()).hexdigest()[:16] for key in keys if key)
+
+
+def _encryption_key(configuration: str) -> str:
+    parsed = parse_configuration(configuration)
+    writer = provider_names(parsed)[0]
+    if writer == IDENTITY:
+        return ""
+    if writer != f"secretbox {SECRETBOX_KEY}" and parsed.of_kind(ENCRYPTION_KIND):
+        return writer  # in a patch's own list, a new key needs a new name
+    return "\0".join(filter(None, (parsed.find("cluster", key) for key in ENCRYPTION_KEYS)))
+
+
+def recorded_fingerprint(namespace: Mapping[str, Any]) -> str:
+    """Return the fingerprint of the key that all Secrets were written with, or "" if they were never rewritten."""
+    return str((namespace["metadata"].get("annotations") or {}).get(_KEY_ANNOTATION, ""))
+
+
+async def rewrite_secrets(api: Client, key: str) -> int:
+    """Rewrite every Secret with the current key, record the key's fingerprint, and return the number of Secrets.
+
+    This is safe to repeat, because the API server rewrites an unchanged object only if its stored form is outdated.
+    Raises KubernetesError at the first Secret that is rejected.
+    """
+    paths = [path async for path in _secret_paths(api)]
+    for path in paths:
+        with unless_not_found():
+            await api.merge(path, {})
+    await api.merge(NAMESPACE, {"metadata": {"annotations": {_KEY_ANNOTATION: key}}})
+    return len(paths)
+
+
+async def _secret_paths(api: Client) -> AsyncIterator[str]:
+    """Yield the path of every Secret."""
+    query = {"limit": "500"}
+    while True:
+        page = await api.get("/api/v1/secrets", **query)
+        for secret in page["items"]:
+            yield f"/api/v1/namespaces/{secret['metadata']['namespace']}/secrets/{secret['metadata']['name']}"
+        if not (token := page["metadata"].get("continue")):
+            return
+        query["continue"] = token
 
 
 @dataclass(frozen=True)

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress, clean_up, inspect_migration
-from talos_stacks.cli.commands.kubeadm.key_copies import find_key_copies
+from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress, clean_up, find_key_copies, inspect_migration
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async

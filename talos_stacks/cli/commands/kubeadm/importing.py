@@ -12,7 +12,6 @@ from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.cli.project.texts import read_input
 from talos_stacks.core import limits
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
@@ -21,6 +20,7 @@ from talos_stacks.machinery.importing import SecretsImportError, describe_ca
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki, pack
 from talos_stacks.migration.secrets_source import pki_files
+from talos_stacks.project.texts import read_input
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and store them encrypted in the stack file as the secret

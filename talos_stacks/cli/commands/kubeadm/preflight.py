@@ -6,12 +6,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.kubeadm.collect import collect_from_cluster
 from talos_stacks.cli.commands.kubeadm.options import add_shared_options, finding_json, read_objects
-from talos_stacks.cli.commands.kubeadm.reading import STDIN
+from talos_stacks.cli.commands.kubeadm.reading import STDIN, collect_from_cluster
 from talos_stacks.cli.options import Parsers, add_command, add_output_option
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
-from talos_stacks.cli.project.texts import read_input
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Severity
@@ -25,6 +23,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     read_token,
     remediation_files,
 )
+from talos_stacks.project.texts import read_input
 
 _EXIT_FINDINGS = 2
 _EVIDENCE = r"""

@@ -5,16 +5,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.project.texts import read_input, read_text_file
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.kubeadm import read
-from talos_stacks.clients.talos import CredentialsError
+from talos_stacks.clients.talos import CredentialsError, https
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts
+from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts, served_certificate
+from talos_stacks.migration.kubeadm.preflight import LISTS
+from talos_stacks.migration.kubeadm.static_pods import static_pods
+from talos_stacks.project.texts import read_input, read_text_file
 
 STDIN = "-"
 _SUFFIXES = {".yaml", ".yml", ".json"}
@@ -75,3 +77,10 @@ def _server_url(kubeconfig: str) -> str:
 async def _query(client: Client, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
     async with client:
         return tuple(from_api(await read(client, lists, print_progress)))
+
+
+def collect_from_cluster(kubeconfig: Path) -> tuple[Object, ...]:
+    """Read everything that the preflight checks, without changing anything. Raises CliError."""
+    objects = from_cluster(kubeconfig, LISTS)
+    certificates = asyncio.run(https.certificates(pod.address for pod in static_pods(objects)))
+    return (*objects, *(served_certificate(*entry) for entry in certificates.items()))

@@ -3,9 +3,7 @@
 import argparse
 from pathlib import Path
 
-from talos_stacks.cli.commands.login.credentials import fetch_credentials
-from talos_stacks.cli.commands.login.kubectl import Kubectl
-from talos_stacks.cli.commands.login.talosconfig import default_path, merge_context
+from talos_stacks.cli.commands.login.credentials import Kubectl, default_path, fetch_credentials, merge_context
 from talos_stacks.cli.options import Parsers, add_command, add_output_option
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.topology.talos_access import MANUAL, ROLES_HELP, TALOS_ROLES

@@ -5,11 +5,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.commands.manifests import checks
-from talos_stacks.cli.commands.manifests.helm import TIME_ZONES, Helm, HelmError, digest_of
-from talos_stacks.cli.commands.manifests.hooks import SortedChart, sort_hooks
-from talos_stacks.cli.commands.manifests.normalize import normalize_chart
-from talos_stacks.cli.commands.manifests.objects import parse_documents
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import Finding
@@ -20,6 +15,16 @@ from talos_stacks.machineconfig.charts import (
     is_rendered,
     read_header,
     with_header,
+)
+from talos_stacks.machineconfig.helm import checks
+from talos_stacks.machineconfig.helm.checks import SortedChart, sort_hooks
+from talos_stacks.machineconfig.helm.rendering import (
+    TIME_ZONES,
+    Helm,
+    HelmError,
+    digest_of,
+    normalize_chart,
+    parse_documents,
 )
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Topology

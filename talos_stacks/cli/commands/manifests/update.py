@@ -5,13 +5,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from talos_stacks.cli.commands.manifests.charts import Charts
-from talos_stacks.cli.commands.manifests.helm import Helm
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import replace_file
 from talos_stacks.engine.tools import HELM, ToolError, ensure_tool
+from talos_stacks.machineconfig.helm.rendering import Helm
 
 _ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a preview
 then needs neither Helm nor network access. Only outdated charts are rendered again. Helm 4 is taken

@@ -5,8 +5,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from talos_stacks.cli.commands.discover.nodes import Completion, nodes_by_address
-from talos_stacks.cli.commands.discover.records import records_by_node
+from talos_stacks.cli.commands.discover.nodes import Completion, nodes_by_address, records_by_node
 from talos_stacks.cli.commands.discover.write import without_blanks
 from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys, value_error
 from talos_stacks.cli.commands.new.discovery import Discovery

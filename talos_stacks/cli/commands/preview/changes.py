@@ -9,7 +9,7 @@ from pathlib import Path
 from talos_stacks.cli.commands.preview.pulumi_preview import preview_update, saving_plan
 from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.configs.stack_origins import stack_file_origin
+from talos_stacks.cli.configs.rendered_configs import stack_file_origin
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens

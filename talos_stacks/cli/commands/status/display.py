@@ -7,17 +7,19 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager
 from dataclasses import asdict, replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.status.collect import observe_cluster
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
-from talos_stacks.cli.commands.status.page import render_status_page
 from talos_stacks.cli.deployed import backend, running_configs, state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
+from talos_stacks.cli.output.diagram import build_diagram
+from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.cli.output.table import format_cell, format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_markup, print_result, supports_color
 from talos_stacks.cli.project.stackfile import StackFile
@@ -28,7 +30,35 @@ from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
+
+_PAGE_COLUMNS = {
+    "version": "Talos",
+    "stage": "stage",
+    "etcd": "etcd",
+    "kubelet": "Kubernetes",
+    "configState": "configuration",
+}
+
+
+def render_status_page(status: Status, topology: Topology) -> str:
+    """Return the HTML page for a status."""
+    return html(
+        Page(
+            about=f"Status reported by the nodes on {datetime.now(UTC):%Y-%m-%d at %H:%M} UTC",
+            is_well=not status.findings,
+            verdict=plural(len(status.findings), "finding") if status.findings else "healthy",
+            cluster=build_diagram(topology).to_json(),
+            states={row["name"]: row["stage"] or "unknown" for row in status.nodes},
+            findings=(*status.findings, *status.notes, *(f"`up` would still: {line}" for line in status.todo)),
+            rows=[
+                {"node": row["name"], **{title: format_cell(row[name]) for name, title in _PAGE_COLUMNS.items()}}
+                for row in status.nodes
+            ],
+        )
+    )
+
 
 _COLUMNS = (
     *("name", "role", "version", "schematic", "stage", "ready", "etcd", "time", "kubelet", "cordoned"),

@@ -97,7 +97,7 @@ def prepared_environment(
 
 def _build(project: Path, environment: Path, requirements: Path, hashes: Path | None) -> None:
     def run(*command: str | Path) -> int:
-        return subprocess.run(command, cwd=project, stdout=subprocess.DEVNULL, check=False).returncode  # noqa: S603
+        return subprocess.run(command, cwd=project, stdout=subprocess.DEVNULL, check=False).returncode
 
     def run_pip() -> int:
         may_ask_for_login = b"git+" in requirements.read_bytes()

@@ -4,8 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.configs.compare import diff_node, rendered_side
-from talos_stacks.cli.configs.difference import NodeDifference
+from talos_stacks.cli.configs.compare import NodeDifference, diff_node, rendered_side
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError

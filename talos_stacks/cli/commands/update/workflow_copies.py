@@ -19,7 +19,7 @@ def merge_workflow(*, copy: bytes, old: bytes, new: bytes) -> bytes | None:
             Path(folder, name).write_bytes(content.replace(b"\r\n", b"\n"))
         command = ["git", "merge-file", "--stdout", "--no-diff3", *versions]
         try:
-            result = subprocess.run(command, cwd=folder, capture_output=True, check=False)  # noqa: S603
+            result = subprocess.run(command, cwd=folder, capture_output=True, check=False)
         except OSError:
             return None
     merged, resolved = _RUNNER_CONFLICT.subn(rb"\1", result.stdout)

@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 from typing import Any
 
-from talos_stacks.cli.commands.import_.attributes import (
+from talos_stacks.migration.shapes import Shape, list_of, record
+from talos_stacks.migration.sources.attributes import (
     Attributes,
     first_block,
     first_ipv4,
@@ -12,7 +13,6 @@ from talos_stacks.cli.commands.import_.attributes import (
     volumes_blank,
     without_none,
 )
-from talos_stacks.migration.shapes import Shape, list_of, record
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.commands.import_.attributes import (
+from talos_stacks.migration.shapes import Required, Shape, list_of, record
+from talos_stacks.migration.sources.attributes import (
     Attributes,
     first_block,
     instances_of,
@@ -10,7 +11,6 @@ from talos_stacks.cli.commands.import_.attributes import (
     volumes_blank,
     without_none,
 )
-from talos_stacks.migration.shapes import Required, Shape, list_of, record
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 

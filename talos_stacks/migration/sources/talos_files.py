@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
-from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypted
 from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.diff import parse_documents
@@ -15,6 +14,7 @@ from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1
 from talos_stacks.machinery.values import get
+from talos_stacks.migration.sources.secrets import documents_in, is_encrypted
 from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 from talos_stacks.migration.talos.images import image_with_id
 

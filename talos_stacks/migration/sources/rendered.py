@@ -8,17 +8,22 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from talos_stacks.cli.commands.import_.attributes import first_ipv4
-from talos_stacks.cli.commands.import_.encrypted import documents_in, is_encrypted, read_source
-from talos_stacks.cli.commands.import_.programs import Program
-from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets
-from talos_stacks.cli.commands.import_.talos_files import files_in, kind_of_file
-from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.core.errors import CliError
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.migration.sources.attributes import first_ipv4
+from talos_stacks.migration.sources.secrets import (
+    Program,
+    Secret,
+    SourceSecrets,
+    documents_in,
+    is_encrypted,
+    read_source,
+)
+from talos_stacks.migration.sources.talos_files import files_in, kind_of_file
 from talos_stacks.migration.talos import Machine, NodeSpec, SourcePatch, images_in, machines_per_file, node_name
+from talos_stacks.project.texts import read_text_file
 
 
 def run_renderer(

@@ -1,0 +1,1 @@
+"""Render Helm charts to the files that previews and nodes use."""
