@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
-from talos_stacks.clients.talos.manifests import declared, dropped_objects, named_objects
+from talos_stacks.clients.talos.machine_config import declared, dropped_objects, named_objects
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers, is_waived

@@ -7,7 +7,7 @@ for such a change, so the update itself recreates neither the pods nor the rules
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.clients.talos.manifests import declared, digest, settings_digest
+from talos_stacks.clients.talos.machine_config import declared, digest, settings_digest
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.lifecycle.manifests.spec import HELD
 from talos_stacks.machineconfig.cilium import Port

@@ -6,7 +6,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.clients.talos.manifests import dropped_objects, named_objects
+from talos_stacks.clients.talos.machine_config import dropped_objects, named_objects
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.manifests.spec import ADDED, DATA_KINDS, REMOVED, UNLISTED, changes, released_control_planes
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key

@@ -8,7 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import WrongMachineError
-from talos_stacks.clients.talos.system import read_identity, read_instance_id
+from talos_stacks.clients.talos.hardware import read_identity, read_instance_id
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, NODE_PROBE
 from talos_stacks.state.deployed import DeployedState

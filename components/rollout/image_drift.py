@@ -3,7 +3,7 @@
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.kubernetes_images import images
+from talos_stacks.clients.talos.machine_config import images
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label
 from talos_stacks.lifecycle.node.config_markers import wait_for_configs

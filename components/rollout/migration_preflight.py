@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pulumi
 
 from talos_stacks.clients.kubernetes import Client, nodes
-from talos_stacks.clients.kubernetes.kubeadm import read
+from talos_stacks.clients.kubernetes.config_maps import read
 from talos_stacks.clients.talos import https
 from talos_stacks.findings import FindingsError, Location, Severity
 from talos_stacks.lifecycle.node.kubernetes_node import any_api, poll_api

@@ -5,7 +5,7 @@ from collections.abc import Collection, Sequence
 import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, PROXY
+from talos_stacks.clients.talos.machine_config import COMPONENTS, PROXY
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.rollout.operation import NodeOperation

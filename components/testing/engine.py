@@ -11,8 +11,8 @@ from pulumi.runtime import mocks, rpc, settings
 from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_in_stack
 
+from talos_stacks.clients import scaleway
 from talos_stacks.clients.openstack import CloudError
-from talos_stacks.clients.scaleway import client as scaleway
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.state import urn_type

@@ -5,8 +5,7 @@ from typing import Any
 
 import httpx
 
-from talos_stacks.clients.http_clients import async_client, blocking_client
-from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.clients.http_clients import JsonClient, async_client, blocking_client
 
 BUILD_SECONDS = 20 * 60
 """The longest time for which the Image Factory builds an image (``buildAndCache`` in its internal/asset)."""

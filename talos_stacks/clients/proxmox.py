@@ -8,8 +8,7 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote, urljoin
 
-from talos_stacks.clients.http_clients import async_client, provider_verification
-from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.clients.http_clients import JsonClient, async_client, provider_verification
 from talos_stacks.clients.rejected_logins import describe_rejection
 from talos_stacks.core.concurrency import poll
 

@@ -1,4 +1,7 @@
-"""A blocking Redfish client for one system. sushy makes the requests."""
+"""A blocking Redfish client for one system, and the differences between BMCs. sushy makes the requests.
+
+Source: Ironic, redfish/boot.py, redfish/management.py, redfish/power.py and drac/boot.py in drivers/modules.
+"""
 
 import contextlib
 import hashlib
@@ -19,9 +22,56 @@ from sushy import exceptions
 from sushy.auth import BasicAuth
 from sushy.connector import Connector
 
-from talos_stacks.clients import redfish_vendors as vendors
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
 from talos_stacks.core.secrets.masking import MASK, masked_line
+
+_STANDARD_IDRAC = ("6", "7")
+"""The major firmware versions on which the boot source Cd is the virtual drive. iDRAC 10 starts again at 1."""
+
+
+def _is_made_by(system: Any, vendor: str) -> bool:
+    return vendor in (system.manufacturer or "").lower().split()
+
+
+def network_drives(system: Any, drives: list[Any]) -> list[Any]:
+    """Return the drives that can hold a URL. Lenovo's others belong to the console and to uploaded files."""
+    external = [drive for drive in drives if drive.identity.startswith("EXT")]
+    return external if external and _is_made_by(system, "lenovo") else drives
+
+
+def bootable_drives(system: Any, drives: list[Any]) -> list[Any]:
+    """Return the drives to try, in order. A second drive of an iDRAC accepts an image, but may not boot it."""
+    first = [drive for drive in drives if drive.identity == "1"]
+    return first if first and _is_made_by(system, "dell") else drives
+
+
+def nonstandard_idrac(system: Any) -> Any:
+    """Return the manager of a Dell server that boots its virtual CD only through Dell's own action, or None."""
+    for manager in system.managers if _is_made_by(system, "dell") else ():
+        major = (manager.firmware_version or "").partition(".")[0]
+        if manager.manager_type in (sushy.ManagerType.BMC, None) and major not in _STANDARD_IDRAC:
+            return manager
+    return None
+
+
+def needs_full_override(system: Any) -> bool:
+    """Return whether a boot override must repeat the unchanged values. Supermicro may fall back to legacy BIOS."""
+    return any(_is_made_by(system, vendor) for vendor in ("supermicro", "ami", "megatrends", "asrockrack"))
+
+
+def retries_for(error: Any) -> int:
+    """Return how often to repeat a failed request, at intervals of three seconds."""
+    is_in_self_test = "UnableToModifyDuringSystemPOST" in str(error)  # iLO
+    is_settling = error.status_code == HTTPStatus.CONFLICT and "ActionParameterValueConflict" in str(error)  # iDRAC 10
+    if is_in_self_test or is_settling:
+        return 20
+    return 5 if isinstance(error, exceptions.ServerSideError) else 0  # an iDRAC may still be ejecting
+
+
+def may_be_wrong_drive(error: Any) -> bool:
+    """Return whether another drive may accept the image. Cisco and OpenBMC reserve some for their console."""
+    return error.status_code in (HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED)
+
 
 _CONNECT_TIMEOUT = 10
 _READ_TIMEOUT = 180
@@ -113,14 +163,14 @@ class Redfish:
             for drive in drives:
                 if drive.inserted:
                     _empty(drive)
-            for drive in vendors.bootable_drives(system, drives):
+            for drive in bootable_drives(system, drives):
                 try:
                     return _retry_while_busy(partial(drive.insert_media, url))
                 except exceptions.MissingActionError:
                     continue
                 except exceptions.HTTPError as error:
                     rejections.append(error)
-                    if not vendors.may_be_wrong_drive(error):
+                    if not may_be_wrong_drive(error):
                         break
             if rejections:
                 raise rejections[0]
@@ -146,7 +196,7 @@ class Redfish:
             full = {"enabled": once, "mode": mode}
             is_once = system.boot and system.boot.enabled is once
             changed = {"enabled": None if is_once else once, "mode": None}
-            values = full if vendors.needs_full_override(system) else changed
+            values = full if needs_full_override(system) else changed
             try:
                 _retry_while_busy(partial(override, **values))
             except exceptions.BadRequestError:
@@ -166,7 +216,7 @@ class Redfish:
 
     def _dell_extension(self, system: Any) -> Any:
         """Return sushy's Dell extension if the server needs it to boot its virtual CD, or else None."""
-        manager = vendors.nonstandard_idrac(system)
+        manager = nonstandard_idrac(system)
         if manager is None:
             return None
         actions = manager.json.get("Actions", {}).get("Oem", {})
@@ -188,7 +238,7 @@ class Redfish:
         owners = [system] if "VirtualMedia" in system.json else system.managers
         drives = (drive for it in owners if "VirtualMedia" in it.json for drive in it.virtual_media.get_members())
         if optical := [drive for drive in drives if _OPTICAL.intersection(drive.media_types)]:
-            return vendors.network_drives(system, optical)
+            return network_drives(system, optical)
         raise RedfishError(f"{self._origin} has no virtual CD drive", "enable virtual media, which may need a license")
 
     @contextlib.contextmanager
@@ -296,7 +346,7 @@ def _retry_while_busy(request: Callable[[], object]) -> None:
         try:
             request()
         except exceptions.HTTPError as error:
-            if retries >= vendors.retries_for(error):
+            if retries >= retries_for(error):
                 raise
             time.sleep(_RETRY_SECONDS)
         else:

@@ -50,7 +50,7 @@ def check_identities(manifest: Patch) -> Iterator[Finding]:
     """Reject an object that only a secret names, because the state lists these objects to keep them from pruning."""
     if not manifest.secrets:
         return
-    from talos_stacks.clients.talos.manifests import parse_objects  # imports the slow Talos client
+    from talos_stacks.clients.talos.machine_config import parse_objects  # imports the slow Talos client
 
     documents = manifest.text.split("\n---")
     is_opaque = any(has_placeholder(text) and parse_objects(text) == [] for text in documents)
@@ -61,7 +61,7 @@ def check_identities(manifest: Patch) -> Iterator[Finding]:
 
 
 def _read(patch: Patch, values: Mapping[str, str]) -> Iterator[tuple[str, list[Any]]]:
-    from talos_stacks.clients.talos.manifests import declared, parse_objects  # imports the slow Talos client
+    from talos_stacks.clients.talos.machine_config import declared, parse_objects  # imports the slow Talos client
 
     for name, text in declared(patch.text).manifests.items():
         if name.endswith(SECRETS_SUFFIX):

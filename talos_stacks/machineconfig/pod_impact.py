@@ -148,7 +148,7 @@ def _exemptions(configuration: Any) -> set[tuple[str, str]]:
 
 def _namespaces(manifest: str) -> Iterator[tuple[str, Any]]:
     """Yield the name and the enforced level of each Namespace."""
-    from talos_stacks.clients.talos.manifests import parse_objects  # imports the slow Talos client
+    from talos_stacks.clients.talos.machine_config import parse_objects  # imports the slow Talos client
 
     for item in parse_objects(manifest) or ():
         if get(item, "kind") == "Namespace":

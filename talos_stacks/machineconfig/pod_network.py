@@ -101,7 +101,7 @@ def _external_parts(config: Configuration) -> Iterator[NetworkPart]:
 def _part_of_text(manifest: str, text: str) -> NetworkPart:
     if not _MAY_MATTER.search(text):
         return NetworkPart((), manifest, _known_cni(manifest), has_secret=has_placeholder(text))
-    from talos_stacks.clients.talos.manifests import parse_objects  # imports the slow Talos client
+    from talos_stacks.clients.talos.machine_config import parse_objects  # imports the slow Talos client
 
     objects = [item for item in parse_objects(text) or () if isinstance(item, dict)]
     return replace(part_of_objects((), manifest, objects), has_secret=has_placeholder(text))
@@ -109,7 +109,7 @@ def _part_of_text(manifest: str, text: str) -> NetworkPart:
 
 def _classify(manifest: str, objects: _Objects) -> tuple[str, str]:
     """Return the CNI and the service proxy that a manifest installs. Each is empty if there is none."""
-    from talos_stacks.clients.kubernetes.node_addons import is_calico_installation, is_cni  # slow to import
+    from talos_stacks.clients.kubernetes.addons import is_calico_installation, is_cni  # slow to import
 
     cni, service_proxy, is_chained = _known_cni(manifest), "", False
     for item in objects:

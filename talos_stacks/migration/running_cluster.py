@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import address_map, https
-from talos_stacks.clients.talos.kubeadm import CertificateAuthority
+from talos_stacks.clients.talos.credentials import CertificateAuthority
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery import KeyPair
 from talos_stacks.topology import Topology

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, overload
 
 from talos_stacks.clients import openstack, proxmox, scaleway
-from talos_stacks.clients.scaleway.client import TIMEOUT
+from talos_stacks.clients.scaleway import TIMEOUT
 from talos_stacks.findings import Finding
 from talos_stacks.platforms.trust import PlatformApi, check_api_trust
 from talos_stacks.state import StateIndex

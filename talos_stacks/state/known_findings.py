@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from talos_stacks.clients.talos.manifests import declared
+from talos_stacks.clients.talos.machine_config import declared
 from talos_stacks.core import tokens
 from talos_stacks.core.secrets.masking import MIN_LENGTH
 from talos_stacks.findings import Finding, Path

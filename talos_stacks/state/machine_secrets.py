@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
+from talos_stacks.clients.talos.credentials import KubeadmCredentials
 from talos_stacks.core import tokens
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.clients import certificate_expiry, issue_identity

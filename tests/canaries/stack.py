@@ -24,7 +24,7 @@ from talos_stacks.cli.commands.preview import changes
 from talos_stacks.cli.deployed import backend, running_configs, stack_state
 from talos_stacks.cli.main import main
 from talos_stacks.cli.output.html_report import Page, html
-from talos_stacks.cli.output.html_report.changes import grouped
+from talos_stacks.cli.output.html_report.page import grouped
 from talos_stacks.core.secrets import masking
 from talos_stacks.engine.preview import PulumiPreview, _parse_step
 from talos_stacks.engine.stack import PulumiStack

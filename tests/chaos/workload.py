@@ -2,7 +2,7 @@
 
 import time
 
-from talos_stacks.clients.kubernetes import Client, nodes, rollouts
+from talos_stacks.clients.kubernetes import Client, controllers, nodes
 from talos_stacks.clients.kubernetes.client import unless_not_found
 from tests.e2e.support.kubernetes_api import connect
 from tests.simulator.machine.lab import until
@@ -16,7 +16,7 @@ async def change_daemon_set(kubeconfig: str) -> str:
         for version in ("old", str(time.time())):
             spec = {"template": {"metadata": {"labels": {"version": version}}}}
             await client.apply(_DAEMON_SET, {"metadata": {"name": "agent"}, "spec": spec}, "chaos")
-        pending = await rollouts.read_pending(client, await client.get(_DAEMON_SET), list(await nodes.nodes(client)))
+        pending = await controllers.read_pending(client, await client.get(_DAEMON_SET), list(await nodes.nodes(client)))
         return pending.reason if pending and not pending.is_excused else ""
 
 
@@ -26,7 +26,7 @@ async def wait_for_daemon_set(client: Client, within: float) -> None:
     async def is_rolled_out() -> bool:
         # The mini API server has no pods for a DaemonSet, so the status alone decides.
         down = sum(not node.ready or node.unschedulable for node in await nodes.nodes(client))
-        return not rollouts.pending_reason(await client.get(_DAEMON_SET), down=down)
+        return not controllers.pending_reason(await client.get(_DAEMON_SET), down=down)
 
     with unless_not_found():
         await until(is_rolled_out, "the DaemonSet to roll out", within)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.cli.output import table
+from talos_stacks.cli.output import terminal
 
 ROWS = [{"name": "cp-1", "role": "controlplane", "version": "v1.14.9", "stage": "running"}]
 
@@ -17,5 +17,5 @@ ROWS = [{"name": "cp-1", "role": "controlplane", "version": "v1.14.9", "stage": 
 def test_columns_that_do_not_fit_a_terminal_follow_in_another_table(is_terminal, lines, monkeypatch):
     monkeypatch.setenv("NO_COLOR", "1")
     monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
-    monkeypatch.setattr(table, "terminal_size", lambda stream: (27, 24))
-    assert list(table.format_table(ROWS)) == lines
+    monkeypatch.setattr(terminal, "terminal_size", lambda stream: (27, 24))
+    assert list(terminal.format_table(ROWS)) == lines

@@ -3,8 +3,7 @@
 import httpx
 import pytest
 
-from talos_stacks.clients.scaleway import Client, ScalewayError
-from talos_stacks.clients.scaleway.instances import attach_volume, grow_volume
+from talos_stacks.clients.scaleway import Client, ScalewayError, attach_volume, grow_volume
 from tests.network import mock_http
 
 

@@ -11,8 +11,7 @@ import httpx
 import pulumi
 import pytest
 
-from talos_stacks.clients.scaleway import ScalewayError
-from talos_stacks.clients.scaleway.gateway import Gateway
+from talos_stacks.clients.scaleway import Gateway, ScalewayError
 from tests.advice.reading import named_in, replaced_urns
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step

@@ -16,8 +16,8 @@ from talos_stacks.components.update.unfinished_update import (
     with_unfinished_work,
 )
 
+from talos_stacks.clients.kubernetes.controllers import Pending
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.rollouts import Pending
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.health.installation import RECONFIGURE

@@ -7,7 +7,7 @@ from typing import Any
 import yaml
 
 from talos_stacks.clients.talos import ApplyMode, Client
-from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, STATIC_PODS, Component
+from talos_stacks.clients.talos.machine_config import API_SERVER, KUBELET, STATIC_PODS, Component
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.lifecycle.health import clocks
 

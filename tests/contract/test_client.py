@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 import pytest
 
 from talos_stacks.clients.talos import ApplyMode, Code, TalosError, models
-from talos_stacks.clients.talos.kubernetes_images import KUBELET, STATIC_PODS
+from talos_stacks.clients.talos.machine_config import KUBELET, STATIC_PODS
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs
 from tests.contract.recordings import CLOSED, HANG, METAL_STATES, STATES, UNTRUSTED, VM_STATE, find, load, outcome
 from tests.contract.replay import CONFIGURATION, MANIFEST, content, replaying

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.clients.talos.manifests import declared, objects_of
+from talos_stacks.clients.talos.machine_config import declared, objects_of
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config

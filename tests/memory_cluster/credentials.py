@@ -6,7 +6,7 @@ from functools import cache
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.kubeadm import CertificateAuthority, KubeadmCredentials
+from talos_stacks.clients.talos.credentials import CertificateAuthority, KubeadmCredentials
 from talos_stacks.machinery.pki import create_ca
 from tests.clients.talos.machines import archive, kubeconfig_text
 from tests.clients.talos.pki import Authority

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import cache, partial
 
 from talos_stacks.clients.talos import Code
-from talos_stacks.clients.talos.kubernetes_images import KUBELET, images, tag
+from talos_stacks.clients.talos.machine_config import KUBELET, images, tag
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.machinery.contract import contract_of

@@ -19,8 +19,7 @@ from google.protobuf.message import Message
 from grpclib.const import Cardinality, Handler
 from grpclib.server import Server
 
-from talos_stacks.clients.talos.channel import NoDetails
-from talos_stacks.clients.talos.framing import data_frames
+from talos_stacks.clients.talos.channel import NoDetails, data_frames
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.core.ports import TALOS_API_PORT

@@ -5,8 +5,14 @@ from typing import TypeVar
 
 import pulumi
 
-from talos_stacks.clients.scaleway import Client, ScalewayError
-from talos_stacks.clients.scaleway.instances import ScalewayInstance, attach_volume, get_server, grow_volume
+from talos_stacks.clients.scaleway import (
+    Client,
+    ScalewayError,
+    ScalewayInstance,
+    attach_volume,
+    get_server,
+    grow_volume,
+)
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.state.inputs import disk_revision
 from talos_stacks.topology import ScalewayNode, Topology

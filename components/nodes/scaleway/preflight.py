@@ -9,9 +9,7 @@ from functools import partial
 
 import pulumi
 
-from talos_stacks.clients.scaleway import Client
-from talos_stacks.clients.scaleway.gateway import Gateway
-from talos_stacks.clients.scaleway.instances import ScalewayInstance, list_servers
+from talos_stacks.clients.scaleway import Client, Gateway, ScalewayInstance, list_servers
 from talos_stacks.findings import Finding, Severity
 from talos_stacks.platforms.scaleway.checks import check_type, read_offers
 from talos_stacks.platforms.scaleway.network_users import CLUSTER_TAG, stack_from_tags

@@ -2,8 +2,7 @@
 
 import pulumi
 
-from talos_stacks.clients.scaleway import ScalewayError
-from talos_stacks.clients.scaleway.gateway import default_routes
+from talos_stacks.clients.scaleway import ScalewayError, default_routes
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.topology import Topology
 

@@ -5,8 +5,7 @@ from functools import partial
 
 import pulumi
 
-from talos_stacks.clients.scaleway import Client
-from talos_stacks.clients.scaleway.instances import ScalewayInstance, get_server
+from talos_stacks.clients.scaleway import Client, ScalewayInstance, get_server
 from talos_stacks.core import tokens
 from talos_stacks.findings import Finding
 from talos_stacks.state import Resource, StateIndex

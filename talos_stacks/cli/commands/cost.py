@@ -8,8 +8,7 @@ from typing import Any, Protocol
 
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
-from talos_stacks.cli.output.table import format_table
-from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.cli.output.terminal import format_table, print_json, print_result
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.platforms.bill import Bill, Part, PriceList

@@ -21,7 +21,7 @@ from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
-from talos_stacks.cli.output.resource_kinds import describe_kind
+from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, printable
 from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stack import StackRef

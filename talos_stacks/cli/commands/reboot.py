@@ -10,8 +10,8 @@ from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_conte
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
-from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.plan_text import format_batches
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import did_you_mean, plural

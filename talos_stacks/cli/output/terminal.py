@@ -1,16 +1,16 @@
-"""Print results to stdout and progress to stderr. Color is used only on terminals."""
+"""Print results and tables to stdout, and progress to stderr. Color is used only on terminals."""
 
 import contextlib
 import json
 import os
 import re
 import sys
-from collections.abc import Container, Iterator
-from typing import IO
+from collections.abc import Container, Iterator, Mapping, Sequence
+from typing import IO, Any
 
 from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.wrapping import wrap, write_message
-from talos_stacks.core.secrets.masking import mask_json, unmasked
+from talos_stacks.core.console.wrapping import terminal_size, wrap, write_message
+from talos_stacks.core.secrets.masking import mask, mask_json, unmasked
 from talos_stacks.core.trees import map_strings
 
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
@@ -91,3 +91,50 @@ def stdout_to_stderr() -> Iterator[None]:
     finally:
         os.dup2(stdout, 1)
         os.close(stdout)
+
+
+_GAP = "  "
+
+
+def format_table(rows: Sequence[Mapping[str, str]]) -> Iterator[str]:
+    """Yield a header line made from the rows' keys, then one line per row.
+
+    The columns that do not fit a terminal follow in another table, which repeats the first column.
+    """
+    if not rows:
+        return
+    rows = [{name: mask(cell) for name, cell in row.items()} for row in rows]  # or a width would tell a secret's length
+    widths = {name: max(len(heading(name)), *(len(row[name]) for row in rows)) for name in rows[0]}
+    for index, names in enumerate(_fit_columns(widths)):
+        if index:
+            yield ""
+        yield colorize(_GAP.join(heading(name).ljust(widths[name]) for name in names).rstrip(), "bold")
+        for row in rows:
+            yield _GAP.join(row[name].ljust(widths[name]) for name in names).rstrip()
+
+
+def _fit_columns(widths: Mapping[str, int]) -> list[list[str]]:
+    """Return the columns of each table. A pipe gets whole rows, which scripts can search."""
+    if not sys.stdout.isatty():
+        return [list(widths)]
+    limit, _ = terminal_size(sys.stdout)
+    first, *others = widths
+    tables = [[first]]
+    for name in others:
+        used = sum(widths[column] + len(_GAP) for column in tables[-1])
+        if used + widths[name] > limit and len(tables[-1]) > 1:
+            tables.append([first])
+        tables[-1].append(name)
+    return tables
+
+
+def heading(name: str) -> str:
+    """Return the column heading for a key: DB SIZE for dbSize."""
+    return re.sub(r"(?=[A-Z])", " ", name).upper()
+
+
+def format_cell(value: Any) -> str:
+    """Format a value for a table cell."""
+    if value is None:
+        return "unknown"
+    return {True: "yes", False: "no"}[value] if isinstance(value, bool) else str(value)

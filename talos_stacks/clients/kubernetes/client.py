@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Self
 
-from talos_stacks.clients.http_clients import node_client
-from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.clients.http_clients import JsonClient, node_client
 from talos_stacks.clients.talos.api_transport import ApiTransport
 from talos_stacks.core.secrets.masking import masked_line
 

@@ -1,22 +1,170 @@
-"""Drain a Node with the Eviction API, which respects PodDisruptionBudgets."""
+"""Drain a Node with the Eviction API, and find the PodDisruptionBudgets that would block that.
+
+Kubernetes does not move pods back after a drain, so the replicas of a workload gather on one Node. A new kubeadm
+cluster has both CoreDNS pods on one Node from the start. Without a PodDisruptionBudget, a drain would evict them all at
+once.
+"""
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Set
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.kubernetes import probe_pods
+from talos_stacks.clients.kubernetes import pods
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
-from talos_stacks.clients.kubernetes.controllers import controllers_of
-from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, LastPods
+from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.nodes import nodes
-from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.placement import tolerates
-from talos_stacks.clients.kubernetes.pods import is_active, is_failing, is_finished, is_ready, pods_on
+from talos_stacks.clients.kubernetes.objects import Reference, last_warning
+from talos_stacks.clients.kubernetes.pods import (
+    Pod,
+    describe,
+    is_active,
+    is_failing,
+    is_finished,
+    is_ready,
+    is_serving,
+    is_unschedulable,
+    pods_on,
+    tolerates,
+)
 from talos_stacks.core import progress
 from talos_stacks.findings import join_names, plural
+
+_LONGEST_DELAY = 120.0  # seconds
+
+
+class ReplacementError(Exception):
+    """A drain has stopped, because the replacement of a pod fails on a Node that the rollout has changed."""
+
+
+@dataclass(frozen=True)
+class DrainGuard:
+    """The workloads that have to come back after this drain, and the Nodes that have changed before it."""
+
+    workloads: Collection[Reference] = ()
+    changed_nodes: Collection[str] = ()
+
+
+NO_GUARD = DrainGuard()
+
+
+@dataclass
+class _Spared:
+    """The pod of a workload that is evicted last."""
+
+    uid: str
+    replicas: int
+    """How many ready pods the workload had on the Node before the drain."""
+    controller: Controller | None = None
+    deadline: float | None = None
+    """Set once the other pods have been evicted."""
+
+
+class LastPods:
+    """The pods that one drain spares for now. It stops only for a replacement that fails on a changed Node."""
+
+    def __init__(
+        self, client: Client, node: str, timeout: float, report: Callable[[str], None], guard: DrainGuard
+    ) -> None:
+        self._client = client
+        self._guard = guard
+        self._controllers = Controllers(client)
+        self._node = node
+        self._longest_delay = min(timeout, _LONGEST_DELAY)
+        self._report = report
+        self._clock = asyncio.get_running_loop().time
+        self._spared: dict[Reference, _Spared] | None = None
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether a pod stays only for the sake of a replacement."""
+        return any(self._clock() < (spared.deadline or 0) for spared in (self._spared or {}).values())
+
+    async def spare(self, pods: Sequence[Pod]) -> dict[str, str]:
+        """Of the pods to evict, return the UIDs of those that stay in this round, each with the reason.
+
+        Raises ReplacementError.
+        """
+        ready = _ready_replicas(pods)
+        if self._spared is None:
+            # The highest ordinal stays, because a StatefulSet may start its pods only in order.
+            self._spared = {
+                reference: _Spared(max(own, key=_ordinal)["metadata"]["uid"], len(own))
+                for reference, own in ready.items()
+                if len(own) > 1
+            }
+        for reference, spared in list(self._spared.items()):
+            uids = [pod["metadata"]["uid"] for pod in ready.get(reference, ())]
+            if uids == [spared.uid] and spared.deadline is None:
+                spared.deadline = self._clock() + self._longest_delay
+            if spared.uid not in uids or not await self._is_needed(reference, spared, uids):
+                del self._spared[reference]
+        return {
+            spared.uid: f"it stays until {reference} has another ready pod"
+            for reference, spared in self._spared.items()
+        }
+
+    async def _is_needed(self, reference: Reference, spared: _Spared, leaving: Sequence[str]) -> bool:
+        try:
+            if spared.controller is None:  # Its count saves listing the pods of a large workload.
+                controller = await self._controllers.get(reference)
+                if controller is None or controller.reported_ready > spared.replicas:
+                    return False
+                spared.controller = controller
+            listed = [pod async for pod in self._controllers.pods(reference, spared.controller.selector)]
+        except KubernetesError as error:
+            return self._can_wait(reference, spared, f"its other pods cannot be read: {error.message}")
+        others = [pod for pod in listed if is_active(pod) and pod["metadata"]["uid"] not in leaving]
+        if any(map(is_serving, others)):
+            return False
+        if spared.deadline is not None and self._clock() >= spared.deadline and reference in self._guard.workloads:
+            await self._reject_failure(reference, others)
+        reason = describe(others[0]) if others else "it has no other pod"
+        return self._can_wait(
+            reference, spared, reason, is_hopeless=bool(others) and all(map(is_unschedulable, others))
+        )
+
+    async def _reject_failure(self, reference: Reference, replacements: Sequence[Pod]) -> None:
+        """A pod that is only slow, or waits for the volume of the spared pod, is no evidence against its Node."""
+        for pod in replacements:
+            if pod["spec"].get("nodeName") in self._guard.changed_nodes and await self._cannot_run(pod):
+                raise ReplacementError(
+                    f"{self._node}: the drain has stopped before the last ready pod of {reference}, because its"
+                    f" replacement does not run on a node that has just changed: {describe(pod)}"
+                )
+
+    async def _cannot_run(self, pod: Pod) -> bool:
+        if is_failing(pod):
+            return True
+        try:
+            is_pending = pod["status"].get("phase") == "Pending"
+            return is_pending and (await last_warning(self._client, pod)).startswith("FailedCreatePodSandBox")
+        except KubernetesError:
+            return True  # The check has not passed, and the pod is not ready after all this time.
+
+    def _can_wait(self, reference: Reference, spared: _Spared, reason: str, *, is_hopeless: bool = False) -> bool:
+        if spared.deadline is None or (self._clock() < spared.deadline and not is_hopeless):
+            return True
+        self._report(progress.warning(self._node, f"no longer sparing the last ready pod of {reference}: {reason}"))
+        return False
+
+
+def _ready_replicas(pods: Sequence[Pod]) -> dict[Reference, list[Pod]]:
+    replicas: dict[Reference, list[Pod]] = defaultdict(list)
+    for pod in filter(is_serving, pods):
+        for reference in controllers_of(pod)[:1]:
+            if reference.group == "apps":
+                replicas[reference].append(pod)
+    return replicas
+
+
+def _ordinal(pod: Pod) -> tuple[int, str]:
+    name = pod["metadata"]["name"]
+    return len(name), name
+
 
 FindWorkloads = Callable[[], Awaitable[Set[Reference]]]
 _MIRROR = "kubernetes.io/config.mirror"
@@ -47,7 +195,7 @@ _OPERATOR_HINTS = {
 
 
 @dataclass(frozen=True)
-class Pod:
+class EvictedPod:
     """A pod to evict. ``uid`` distinguishes it from a replacement with the same name."""
 
     namespace: str
@@ -78,18 +226,18 @@ class _Targets:
     """
 
     def __init__(self) -> None:
-        self._pods: set[Pod] = set()
+        self._pods: set[EvictedPod] = set()
         self._workloads: set[tuple[str, str, str]] = set()
         self._is_first_listing = True
 
-    def select(self, listed: Iterable[Mapping[str, Any]]) -> list[Pod]:
+    def select(self, listed: Iterable[Mapping[str, Any]]) -> list[EvictedPod]:
         """Return the listed pods that have to leave the Node."""
         selected = []
         for item in listed:
             metadata = item["metadata"]
             labels = (metadata.get("labels") or {}).items()
             hint = next((_OPERATOR_HINTS[label] for label in labels if label in _OPERATOR_HINTS), _HINT)
-            pod = Pod(metadata["namespace"], metadata["name"], metadata.get("uid", ""), hint)
+            pod = EvictedPod(metadata["namespace"], metadata["name"], metadata.get("uid", ""), hint)
             workload = _workload(metadata)
             stays = tolerates(item["spec"], _CORDON_TAINT, "", "NoSchedule") or workload in self._workloads
             if self._is_first_listing or pod in self._pods or not stays:
@@ -166,7 +314,7 @@ async def _evict_all(
     uids = {pod.uid for pod in pods}
     spared = await last_pods.spare([item for item in listed if item["metadata"].get("uid") in uids])
 
-    async def evict(pod: Pod) -> str:
+    async def evict(pod: EvictedPod) -> str:
         return spared.get(pod.uid) or await _evict(client, pod)
 
     results = await asyncio.gather(*map(evict, pods))
@@ -185,7 +333,7 @@ async def _evict_all(
 
 def is_unmanaged(pod: Mapping[str, Any]) -> bool:
     """Return whether the eviction of a pod would end it permanently, because no controller recreates it."""
-    return is_active(pod) and not controllers_of(pod) and not probe_pods.is_probe(pod)
+    return is_active(pod) and not controllers_of(pod) and not pods.is_probe(pod)
 
 
 async def pods_to_evict(client: Client, node: str) -> list[Mapping[str, Any]]:
@@ -196,7 +344,7 @@ async def pods_to_evict(client: Client, node: str) -> list[Mapping[str, Any]]:
 def _workload(metadata: Mapping[str, Any]) -> tuple[str, str, str]:
     """Return what a pod has in common with its replacement: the controller, or without one the pod's name."""
     controllers = (owner for owner in metadata.get("ownerReferences") or () if owner.get("controller"))
-    controller = next(controllers, {"kind": "Pod", "name": metadata["name"]})
+    controller = next(controllers, {"kind": "EvictedPod", "name": metadata["name"]})
     return metadata["namespace"], controller["kind"], controller["name"]
 
 
@@ -214,11 +362,11 @@ def is_evictable(pod: Mapping[str, Any]) -> bool:
 async def request_eviction(client: Client, pod: Mapping[str, Any]) -> str:
     """Evict one pod without waiting for its end. Return why that was rejected, or ""."""
     metadata = pod["metadata"]
-    result = await _evict(client, Pod(metadata["namespace"], metadata["name"], metadata.get("uid", "")))
+    result = await _evict(client, EvictedPod(metadata["namespace"], metadata["name"], metadata.get("uid", "")))
     return "" if result == _TERMINATING else result
 
 
-async def _evict(client: Client, pod: Pod) -> str:
+async def _evict(client: Client, pod: EvictedPod) -> str:
     """Request an eviction. Return why the pod is still there, or an empty string if it is gone."""
     eviction = {
         "apiVersion": "policy/v1",
@@ -232,3 +380,71 @@ async def _evict(client: Client, pod: Pod) -> str:
         # A conflict can mean a replaced pod, but also a concurrent write to its budget. The next listing tells which.
         return "" if error.status == HTTPStatus.NOT_FOUND else error.message
     return _TERMINATING
+
+
+_BUDGETS = "/apis/policy/v1/poddisruptionbudgets"
+_OPERATORS = {"In": "in", "NotIn": "notin"}
+
+
+@dataclass(frozen=True)
+class Budget:
+    """A PodDisruptionBudget that allows no disruption, with its pod counts and the Nodes that run its pods."""
+
+    namespace: str
+    name: str
+    healthy: int
+    desired: int
+    nodes: tuple[str, ...]
+    is_degraded: bool = True
+    """Some of its pods are unhealthy. Otherwise its operator may relax it once a Node is cordoned."""
+
+    def __str__(self) -> str:
+        counts = f"{self.healthy} healthy, {self.desired} required"
+        return f"{self.namespace}/{self.name}: {counts} (pods on {', '.join(self.nodes)})"
+
+
+async def blocking_budgets(client: Client, addresses: Collection[str]) -> list[Budget]:
+    """Return the budgets that block evictions from the ready Nodes at these addresses now. Raises KubernetesError."""
+    to_drain = {node.name for node in await nodes(client) if node.ready and node.addresses & set(addresses)}
+    blocking = []
+    for budget in (await client.get(_BUDGETS))["items"]:
+        status = budget.get("status") or {}
+        if status.get("disruptionsAllowed", 0) or not status.get("expectedPods"):
+            continue
+        namespace, name = budget["metadata"]["namespace"], budget["metadata"]["name"]
+        selector = ",".join(_selector_terms(budget["spec"].get("selector") or {}))
+        pods = (await client.get(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector))["items"]
+        if affected := to_drain & {pod["spec"].get("nodeName", "") for pod in pods if _is_protected(pod, budget)}:
+            healthy, desired = status.get("currentHealthy", 0), status.get("desiredHealthy", 0)
+            is_degraded = has_unhealthy_pods(status, finished=sum(map(is_finished, pods)))
+            blocking.append(Budget(namespace, name, healthy, desired, tuple(sorted(affected)), is_degraded))
+    return blocking
+
+
+def has_unhealthy_pods(status: Mapping[str, Any], *, finished: int = 0) -> bool:
+    """Return whether a budget's status shows unhealthy pods, other than the ``finished`` ones that it selects."""
+    return bool(status.get("currentHealthy", 0) + finished < status.get("expectedPods", 0))
+
+
+def _is_protected(pod: Mapping[str, Any], budget: Mapping[str, Any]) -> bool:
+    """Return whether an exhausted budget holds a drain up at this pod (pkg/registry/core/pod/storage/eviction.go)."""
+    status = pod.get("status") or {}
+    if not is_evictable(pod) or status.get("phase") == "Pending" or "deletionTimestamp" in pod["metadata"]:
+        return False
+    if not any(item["type"] == "Ready" and item["status"] != "True" for item in status.get("conditions") or ()):
+        return True
+    if budget["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
+        return False
+    return not budget["status"].get("currentHealthy", 0) >= budget["status"].get("desiredHealthy", 0) > 0
+
+
+def _selector_terms(selector: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the terms of a label selector in query syntax. A selector without terms matches every pod."""
+    for key, value in (selector.get("matchLabels") or {}).items():
+        yield f"{key}={value}"
+    for expression in selector.get("matchExpressions") or ():
+        key, operator = expression["key"], expression["operator"]
+        if operator in _OPERATORS:
+            yield f"{key} {_OPERATORS[operator]} ({','.join(expression['values'])})"
+        else:
+            yield key if operator == "Exists" else f"!{key}"

@@ -1,6 +1,7 @@
-"""References to Kubernetes objects, and API discovery to find their paths."""
+"""References to Kubernetes objects, API discovery to find their paths, and their events."""
 
-from collections.abc import AsyncIterator, Mapping
+import re
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -95,3 +96,46 @@ class Objects:
             for entry in listed
             if "/" not in entry["name"]
         }
+
+
+_SANDBOX = re.compile(r'Failed to create pod sandbox: rpc error: .*? for sandbox "[0-9a-f]+": ')
+"""What precedes the error of a CNI. It would fill all the room that a message has."""
+
+
+async def last_warning(client: Client, obj: Object) -> str:
+    """Return the reason and the message of the latest warning, or an empty string. Raises KubernetesError."""
+    metadata = obj["metadata"]
+    path = f"/api/v1/namespaces/{metadata.get('namespace', 'default')}/events"
+    # The kubelet records the events of a static pod under its own UID, which the mirror pod has in this annotation.
+    uid = (metadata.get("annotations") or {}).get("kubernetes.io/config.mirror") or metadata.get("uid")
+    events = (await client.get(path, fieldSelector=f"involvedObject.uid={uid},type=Warning"))["items"]
+    latest = max(events, key=lambda event: event.get("lastTimestamp") or event.get("eventTime") or "", default=None)
+    return f"{latest.get('reason')}: {_SANDBOX.sub('', str(latest.get('message')))}" if latest else ""
+
+
+_METRIC = re.compile(r"^apiserver_requested_deprecated_apis\{(?P<labels>[^}]*)\} +(?P<value>\S+)$", re.MULTILINE)
+_LABEL = re.compile(r'(\w+)="([^"]*)"')
+
+
+async def requested_removed_apis(client: Client, release: str) -> list[str]:
+    """Return the APIs that ``release`` (such as 1.35) removes and that clients requested since the server started."""
+    return sorted(set(_removed_apis(await client.text("/metrics"), release)))
+
+
+async def stored_removed_resources(client: Client, resources: Iterable[str]) -> list[str]:
+    """Return the resources, given as GROUP/VERSION/PLURAL, that still have objects."""
+    in_use = []
+    for resource in resources:
+        with unless_not_found():
+            if (await client.get(f"/apis/{resource}", limit="1"))["items"]:
+                group, _, plural = resource.rpartition("/")
+                in_use.append(f"{plural} of {group}")
+    return in_use
+
+
+def _removed_apis(metrics: str, release: str) -> Iterator[str]:
+    for metric in _METRIC.finditer(metrics):
+        labels = dict(_LABEL.findall(metric["labels"]))
+        if labels.get("removed_release") == release and float(metric["value"]):
+            group = "/".join(filter(None, (labels.get("group"), labels.get("version"))))
+            yield f"{labels.get('resource', '')} of {group}"

@@ -1,14 +1,20 @@
-"""Describe the state of pods, as `kubectl describe` would explain it."""
+"""Pods: their state, the Nodes that they can run on, and those that probe the pod network.
 
+Source: component-helpers/scheduling/corev1/nodeaffinity and ``NodeShouldRunDaemonPod`` in Kubernetes.
+"""
+
+import asyncio
 import math
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.kubernetes.client import Client
-from talos_stacks.clients.kubernetes.objects import list_items
+from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
+from talos_stacks.clients.kubernetes.nodes import Node
+from talos_stacks.clients.kubernetes.objects import Object, list_items
 from talos_stacks.core.secrets.masking import masked_line
 
 Pod = Mapping[str, Any]
@@ -156,3 +162,157 @@ def _with_message(state: Mapping[str, Any]) -> str:
     reason = str(state.get("reason", "unknown"))
     message = masked_line(_PREEMPTION.sub("", str(state.get("message", ""))), _MAX_MESSAGE)
     return f"{reason} ({message})" if message else reason
+
+
+_HOSTNAME = "kubernetes.io/hostname"
+_NAME_FIELD = "metadata.name"
+_TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "node.cilium.io/")
+"""The prefixes of the taints that say that a Node does not work yet, and not that it is reserved for other pods."""
+
+
+def is_meant_for(spec: Object, node: Node) -> bool:
+    """Return whether a pod spec selects a Node, and tolerates the taints that the Node has while it is healthy."""
+    if not (spec.get("nodeSelector") or {}).items() <= node.labels.items():
+        return False
+    if spec.get("nodeName") not in (None, "", node.name):
+        return False
+    labels = {**node.labels, _NAME_FIELD: node.name}
+    terms = _required_terms(spec)
+    if terms and not any(term and all(_matches(item, labels) for item in term) for term in terms):
+        return False
+    taints = [taint for taint in node.taints if not taint[0].startswith(_TRANSIENT_TAINTS)]
+    return all(effect == "PreferNoSchedule" or tolerates(spec, key, value, effect) for key, value, effect in taints)
+
+
+def tolerates(spec: Object, key: str, value: str, effect: str) -> bool:
+    """Return whether a pod spec tolerates a taint."""
+    return any(_is_tolerated_by(item, key, value, effect) for item in spec.get("tolerations") or ())
+
+
+def is_pinned(spec: Object) -> bool:
+    """Return whether a pod spec names the only Node that it can run on."""
+
+    def names_one_node(requirement: Object) -> bool:
+        is_name = requirement["key"] in (_HOSTNAME, _NAME_FIELD)
+        return is_name and requirement["operator"] == "In" and len(requirement["values"]) == 1
+
+    terms = _required_terms(spec)
+    return _HOSTNAME in (spec.get("nodeSelector") or {}) or (len(terms) == 1 and any(map(names_one_node, terms[0])))
+
+
+def _required_terms(spec: Object) -> list[Sequence[Object]]:
+    affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
+    terms = (affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}).get("nodeSelectorTerms") or ()
+    return [(*term.get("matchExpressions", ()), *term.get("matchFields", ())) for term in terms]
+
+
+def _matches(requirement: Object, labels: Mapping[str, str]) -> bool:
+    value, values = labels.get(requirement["key"]), requirement.get("values") or []
+    match requirement["operator"]:
+        case "In":
+            return value in values
+        case "NotIn":
+            return value not in values
+        case "Exists":
+            return value is not None
+        case "DoesNotExist":
+            return value is None
+    try:
+        difference = int(value or "") - int(values[0])
+    except ValueError:
+        return False
+    return difference > 0 if requirement["operator"] == "Gt" else difference < 0
+
+
+def _is_tolerated_by(toleration: Mapping[str, Any], key: str, value: str, effect: str) -> bool:
+    if toleration.get("effect") not in (None, "", effect) or toleration.get("key") not in (None, "", key):
+        return False
+    return toleration.get("operator") == "Exists" or toleration.get("value", "") == value
+
+
+async def delete_daemon_pods_at(client: Client, node: str, address: str) -> None:
+    """Delete a Node's DaemonSet pods with this IP, so that they are recreated. Raises KubernetesError.
+
+    A pod on the host network that outlives a reboot keeps its IP in its status, where probes and Services read it.
+    """
+    for pod in (await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))["items"]:
+        metadata = pod["metadata"]
+        is_daemon = any(owner["kind"] == "DaemonSet" for owner in metadata.get("ownerReferences") or ())
+        if is_daemon and (pod.get("status") or {}).get("podIP") == address:
+            with unless_not_found():
+                await client.delete(f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}")
+
+
+PODS = "/api/v1/namespaces/kube-system/pods"
+_PROBE_NAME = "talos-stacks-probe"
+_LABEL = "app.kubernetes.io/name"
+_CLOSED_PORT = 9
+_CONNECT_TIMEOUT = 3.0  # seconds; the API server itself tries for 30
+
+
+def is_probe(pod: Pod) -> bool:
+    """Return whether a pod is a probe pod."""
+    return (pod["metadata"].get("labels") or {}).get(_LABEL) == _PROBE_NAME
+
+
+async def by_node(client: Client) -> dict[str, Pod]:
+    """Return the probe pods by the names of their Nodes."""
+    listed = (await client.get(PODS, labelSelector=f"{_LABEL}={_PROBE_NAME}"))["items"]
+    return {pod["spec"]["nodeName"]: pod for pod in listed}
+
+
+async def create(client: Client, node: str) -> Pod:
+    """Create the probe pod of a Node. It gets its address with its sandbox, so its container never has to start."""
+    container = {
+        "name": "probe",
+        "image": "registry.k8s.io/pause:3.10",
+        "imagePullPolicy": "Never",
+        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+    }
+    spec = {
+        "nodeName": node,
+        "containers": [container],
+        "tolerations": [{"operator": "Exists"}],
+        "terminationGracePeriodSeconds": 0,
+        "automountServiceAccountToken": False,
+        "securityContext": {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}},
+    }
+    return await client.post(
+        PODS, {"metadata": {"name": f"{_PROBE_NAME}-{node}", "labels": {_LABEL: _PROBE_NAME}}, "spec": spec}
+    )
+
+
+async def delete_all(client: Client) -> None:
+    """Delete the probe pods, including those of an interrupted run."""
+    for pod in (await by_node(client)).values():
+        with unless_not_found():
+            await client.delete(f"{PODS}/{pod['metadata']['name']}")
+
+
+def address_of(pod: Pod) -> str:
+    """Return a pod's address, or "" if it has none yet."""
+    return str((pod.get("status") or {}).get("podIP", ""))
+
+
+def rejection(pod: Pod) -> str:
+    """Return why the kubelet has not admitted a pod, such as OutOfpods, or "" if it has."""
+    status = pod.get("status") or {}
+    return str(status.get("reason", "it has failed")) if status.get("phase") == "Failed" else ""
+
+
+async def connect(client: Client, pod: Pod) -> str:
+    """Let the API server connect to a pod. Return "" if the pod answers, and otherwise the reason.
+
+    Nothing listens in the pod, so its answer is to refuse the connection. Raises KubernetesError if the API server has
+    not tried to connect.
+    """
+    try:
+        async with asyncio.timeout(_CONNECT_TIMEOUT):
+            await client.text(f"{PODS}/{pod['metadata']['name']}:{_CLOSED_PORT}/proxy/")
+    except TimeoutError:
+        return f"no answer in {_CONNECT_TIMEOUT:.0f} s"
+    except KubernetesError as error:
+        if error.status != HTTPStatus.SERVICE_UNAVAILABLE:
+            raise
+        return "" if f"{_CLOSED_PORT}: connect: connection refused" in error.message else error.message
+    return ""

@@ -20,7 +20,7 @@ from talos_stacks.clients.talos.gen.lifecycle_grpc import LifecycleServiceStub
 from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceStub
 from talos_stacks.clients.talos.gen.storage_grpc import StorageServiceStub
 from talos_stacks.clients.talos.guard import Guard, changes_machine
-from talos_stacks.clients.talos.kubernetes_images import KUBELET, Component
+from talos_stacks.clients.talos.machine_config import KUBELET, Component
 from talos_stacks.clients.talos.models import (
     ApplyMode,
     ApplyResult,

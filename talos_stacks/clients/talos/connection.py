@@ -10,11 +10,10 @@ from grpclib.client import ServiceMethod, Stream
 from grpclib.exceptions import GRPCError
 
 from talos_stacks.clients.talos import address_map, tls
-from talos_stacks.clients.talos.channel import TRANSPORT_ERRORS, BodyReader
+from talos_stacks.clients.talos.channel import TRANSPORT_ERRORS, BodyReader, FramingError, MessageSplitter
 from talos_stacks.clients.talos.errors import Code, RouteLostError, TalosError, describe_os_error
-from talos_stacks.clients.talos.framing import FramingError, MessageSplitter
 from talos_stacks.clients.talos.gen.common_pb2 import Data, Metadata
-from talos_stacks.clients.talos.routed_channel import RoutedChannel
+from talos_stacks.clients.talos.routes import RoutedChannel
 
 T = TypeVar("T")
 Request = TypeVar("Request", bound=Message)

@@ -1,14 +1,99 @@
-"""Client credentials for the Talos API."""
+"""Client credentials for the Talos API, and for kubeadm control planes, which have none."""
 
+import datetime
 import ssl
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
 from talos_stacks.clients.talos import tls
 from talos_stacks.clients.talos.errors import CredentialsError
-from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.core.machine_identity import Roster
+
+_NAME = "talos-stacks"
+_ADMINISTRATORS = "system:masters"
+_CLOCK_SKEW = datetime.timedelta(minutes=10)
+_LIFETIME = datetime.timedelta(hours=12)
+"""Longer than any update. The certificate exists only in this process's memory."""
+
+
+@dataclass(frozen=True)
+class CertificateAuthority:
+    """A CA certificate and its key, as PEM. ``repr`` shows neither."""
+
+    crt: bytes = field(repr=False)
+    key: bytes = field(repr=False)
+
+    def client(self, organization: str = "") -> ssl.SSLContext:
+        """Issue a client certificate and return a TLS context with it. Raises CredentialsError."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        key_pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        return tls.client_context(self.crt, self._issue(key, organization), key_pem, alpn=("http/1.1",))
+
+    def administrator(self) -> ssl.SSLContext:
+        """Return a TLS context for a Kubernetes administrator. Raises CredentialsError."""
+        return self.client(_ADMINISTRATORS)
+
+    def _issue(self, key: ec.EllipticCurvePrivateKey, organization: str) -> bytes:
+        names = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, _NAME))
+        now = datetime.datetime.now(datetime.UTC)
+        try:
+            issuer = x509.load_pem_x509_certificate(self.crt)
+            signer = load_pem_private_key(tls.loadable_key(self.key), password=None)
+        except (ValueError, TypeError):
+            raise CredentialsError(
+                "a CA of the kubeadm cluster or its key is not in PEM form, or is encrypted"
+            ) from None
+        digest = None if isinstance(signer, ed25519.Ed25519PrivateKey) else SHA256()
+        certificate = (
+            x509.CertificateBuilder()
+            .subject_name(x509.Name([x509.NameAttribute(kind, value) for kind, value in names if value]))
+            .issuer_name(issuer.subject)
+            .public_key(key.public_key())
+            .serial_number(x509.random_serial_number())
+            .not_valid_before(now - _CLOCK_SKEW)
+            .not_valid_after(now + _LIFETIME)
+            .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH]), critical=False)
+            .sign(signer, digest)  # type: ignore[arg-type]  # a CA's key can sign
+        )
+        return certificate.public_bytes(Encoding.PEM)
+
+
+@dataclass(frozen=True)
+class KubeadmCredentials:
+    """The etcd and Kubernetes CAs of a kubeadm cluster.
+
+    ``token`` is the ID of the bootstrap token that Talos nodes join with, if it is known.
+    """
+
+    etcd: CertificateAuthority
+    kubernetes: CertificateAuthority
+    token: str = ""
+
+    @classmethod
+    def of(
+        cls, etcd_crt: bytes, etcd_key: bytes, kubernetes_crt: bytes, kubernetes_key: bytes, *, token: str = ""
+    ) -> "KubeadmCredentials":
+        """Build it from PEM certificates and keys."""
+        return cls(
+            CertificateAuthority(etcd_crt, etcd_key), CertificateAuthority(kubernetes_crt, kubernetes_key), token
+        )
+
+    @cached_property
+    def etcd_client(self) -> ssl.SSLContext:
+        """A TLS context with full access to etcd. Raises CredentialsError."""
+        return self.etcd.client()
+
+    @cached_property
+    def administrator(self) -> ssl.SSLContext:
+        """A TLS context in the group system:masters, which needs no role binding. Raises CredentialsError."""
+        return self.kubernetes.administrator()
 
 
 @dataclass(frozen=True)

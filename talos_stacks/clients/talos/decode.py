@@ -22,7 +22,7 @@ from talos_stacks.clients.talos.gen import (
     resources_pb2,
     storage_pb2,
 )
-from talos_stacks.clients.talos.kubernetes_images import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
+from talos_stacks.clients.talos.machine_config import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
 from talos_stacks.core.machine_identity import MachineIdentity
 
 _MAX_KUBECONFIG = 1 << 20  # bytes

@@ -1,6 +1,11 @@
-"""Read a machine's disks, volumes and links. Any role may read them, and maintenance mode serves them too."""
+"""Read what a machine is: its disks, volumes and links, and its model, processors, memory, firmware and TPM.
 
-from collections.abc import Mapping
+Source: Talos v1.10.9 to v1.14.0-rc.1, controllers/hardware/system.go, controllers/perf/perf.go and
+controllers/runtime/security_state.go. No resource names the firmware mode or the TPM, so they come from the files that
+Talos itself looks for (bootloader/sdboot/sdboot.go and internal/pkg/tpm/tpm_linux.go).
+"""
+
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any, TypeVar
@@ -8,6 +13,7 @@ from typing import Any, TypeVar
 from google.protobuf.message import DecodeError, Message
 
 from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos.decode import installs_unattended
 from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 
@@ -139,3 +145,118 @@ def _address(packed: bytes) -> IPv4Address | IPv6Address | None:
 
 def _prefix(prefix: specs.NetIPPrefix) -> str:
     return f"{_address(prefix.ip)}/{prefix.prefix_length}" if prefix.prefix_length > 0 else ""
+
+
+@dataclass(frozen=True)
+class System:
+    """A machine apart from its disks and links. A value that the machine does not report is None.
+
+    Before Talos 1.13, maintenance mode reports neither the architecture nor the TPM, and cannot confirm a BIOS.
+    """
+
+    talos: str
+    architecture: str | None = None
+    manufacturer: str | None = None
+    model: str | None = None
+    serial: str | None = None
+    uuid: str | None = None
+    cpu: str | None = None
+    cores: int | None = None
+    threads: int | None = None
+    memory: int | None = None
+    """The bytes that the kernel can use."""
+    firmware: str | None = None
+    """Either uefi or bios."""
+    secure_boot: bool = False
+    tpm: bool | None = None
+    """Whether the kernel has a TPM 2.0 device."""
+
+
+async def read_system(client: Client) -> System:
+    """Read the system. Raises TalosError."""
+    version = await client.version()
+    board = await _read_board(client)
+    sockets = (await read_specs(client, "hardware", "Processors.hardware", specs.ProcessorSpec)).values()
+    security = await read_security_state(client)
+    has_efi = security.secure_boot or security.booted_with_uki or await _has_entry(client, "/sys/firmware", "efi")
+    return System(
+        talos=version.tag,
+        architecture=version.arch or None,
+        manufacturer=board.manufacturer.strip() or None,
+        model=board.product_name.strip() or None,
+        serial=board.serial_number.strip() or None,
+        uuid=board.uuid or None,
+        cpu=next(filter(None, (socket.product_name.strip() for socket in sockets)), None),
+        cores=sum(socket.core_count for socket in sockets) or None,
+        threads=len((await _read_single(client, "perf", "CPUStats.perf", specs.CPUSpec)).cpu) or None,
+        memory=(await _read_single(client, "perf", "MemoryStats.perf", specs.MemorySpec)).mem_total * 1024 or None,
+        firmware=None if has_efi is None else "uefi" if has_efi else "bios",
+        secure_boot=security.secure_boot,
+        tpm=await _has_entry(client, "/dev", "tpmrm0"),
+    )
+
+
+async def read_identity(client: Client) -> tuple[str, str]:
+    """Return the UUID and the serial number, either of which may be empty. Raises TalosError."""
+    board = await _read_board(client)
+    return board.uuid, board.serial_number.strip()
+
+
+async def read_instance_id(client: Client) -> str:
+    """Return the machine's ID in its cloud's metadata, or an empty string. Raises TalosError."""
+    return (await _read_single(client, "runtime", "PlatformMetadatas", specs.PlatformMetadataSpec)).instance_id
+
+
+async def read_security_state(client: Client) -> specs.SecurityStateSpec:
+    """Return how the machine has booted. Secure Boot counts as off in the firmware's setup mode. Raises TalosError."""
+    return await _read_single(client, "runtime", "SecurityStates", specs.SecurityStateSpec)
+
+
+async def _read_board(client: Client) -> specs.SystemInformationSpec:
+    return await _read_single(client, "hardware", "SystemInformations.hardware", specs.SystemInformationSpec)
+
+
+async def _read_single(client: Client, namespace: str, kind: str, spec: type[M]) -> M:
+    """Return the only resource of a type, or an empty one."""
+    return next(iter((await read_specs(client, namespace, kind, spec)).values()), spec())
+
+
+async def _has_entry(client: Client, folder: str, name: str) -> bool | None:
+    """Return whether a folder has an entry, or None if the machine does not list that folder."""
+    try:
+        return name in await client.modification_times(folder)
+    except TalosError as error:
+        if error.code in (Code.UNIMPLEMENTED, Code.UNKNOWN, Code.NOT_FOUND):
+            return None
+        raise
+
+
+VAR_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
+"""Directories on EPHEMERAL, which from Talos 1.14 on can be partitions. Wiping EPHEMERAL spares such a partition."""
+
+
+async def labels_to_wipe(client: Client, labels: Sequence[str]) -> tuple[str, ...]:
+    """Return the labels of a reset, adding to EPHEMERAL the volumes under /var that the node has as partitions."""
+    missing = [label for label in VAR_VOLUMES if label not in labels]
+    if "EPHEMERAL" not in labels or not missing:
+        return tuple(labels)
+    partitions = await client.partitions()
+    return (*labels, *(label for label in missing if label in partitions))
+
+
+async def mounts_outside_ephemeral(client: Client) -> list[str]:
+    """Return the mount points of the ready user volumes that are partitions or disks. Wiping EPHEMERAL keeps them."""
+    return sorted(
+        f"/var/mnt/{name.removeprefix('u-')}"
+        for name, status in (await read_volumes(client)).items()
+        if name.startswith("u-") and status.location and status.phase == status.READY
+    )
+
+
+async def awaits_installation(client: Client) -> bool:
+    """Return whether a configured node has no STATE volume, and keeps trying to install Talos without rebooting."""
+    state = (await read_volumes(client)).get("STATE")
+    # In a container, STATE is a ready directory, which has no location.
+    if state is not None and (state.location or state.phase == state.READY):
+        return False
+    return installs_unattended(await client.machine_configuration())

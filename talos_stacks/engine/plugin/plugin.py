@@ -272,7 +272,7 @@ class Plugin(Provider):
 
     def _load_credentials(self) -> Any:
         from talos_stacks.clients.talos import Credentials
-        from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
+        from talos_stacks.clients.talos.credentials import KubeadmCredentials
 
         missing = [name for name in _CREDENTIALS if name not in self._credentials]
         if missing:

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from talos_stacks.clients.kubernetes import KubernetesError, Node, inventory
+from talos_stacks.clients.kubernetes import KubernetesError, Node, ownership
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError, address_map
-from talos_stacks.clients.talos.kubernetes_images import images
+from talos_stacks.clients.talos.machine_config import images
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.internal_variables import stacks_with_open_ports
@@ -159,10 +159,10 @@ async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any] | U
     try:
         async with QUICK_PROBE.client_pool(credentials) as client_pool:
             api = await ready_api(client_pool, spec.control_planes, spec.control_planes[-1], QUICK_PROBE)
-            applying = Applier(api, inventory_name=inventory.SECRETS, dry_run=True)
+            applying = Applier(api, inventory_name=ownership.SECRETS, dry_run=True)
             removed = await find_removed_secrets(spec, applying, client_pool)
             resolved = await applying.resolve({"": spec.objects}, removed)
-            untracked = resolved.keys() - await inventory.read(api, inventory.SECRETS)  # as in an older etcd snapshot
+            untracked = resolved.keys() - await ownership.read(api, ownership.SECRETS)  # as in an older etcd snapshot
             drift = dict.fromkeys(map(str, untracked), "is not in the inventory") | _drift(await applying.run(resolved))
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
         return Unknown.from_error(error)

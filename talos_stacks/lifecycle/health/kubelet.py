@@ -19,7 +19,7 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError, redact
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import KubeletSpecSpec
-from talos_stacks.clients.talos.kubernetes_images import KUBELET
+from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.models import Service
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.lifecycle.health import clocks, propagation

@@ -11,7 +11,7 @@ from dataclasses import replace
 from talos_stacks.clients.talos import decode
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest, ExtraManifestsConfigSpec, ManifestStatusSpec
-from talos_stacks.clients.talos.manifests import describe_manifest, name_of, parse_objects
+from talos_stacks.clients.talos.machine_config import describe_manifest, name_of, parse_objects
 from talos_stacks.clients.talos.models import Resource
 from talos_stacks.lifecycle.health import propagation
 from talos_stacks.lifecycle.health.propagation import LogEntry, changed_since, is_recent

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import Code, TalosError, ignore_lost_connection
-from talos_stacks.clients.talos.kubernetes_images import STATIC_PODS
+from talos_stacks.clients.talos.machine_config import STATIC_PODS
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health import clocks

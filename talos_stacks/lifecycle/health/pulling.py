@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError, redact
 from talos_stacks.clients.talos.gen.resources_pb2 import EtcdSpecSpec
-from talos_stacks.clients.talos.kubernetes_images import KUBELET
+from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.models import Service, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.health.unmet import Unmet

@@ -25,7 +25,7 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodSpec, StaticPodStatusSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import SchedulerConfigSpec
-from talos_stacks.clients.talos.kubernetes_images import API_SERVER, STATIC_PODS
+from talos_stacks.clients.talos.machine_config import API_SERVER, STATIC_PODS
 from talos_stacks.clients.talos.models import Container, Resource
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.health import etcd_alarms, kubelet, propagation

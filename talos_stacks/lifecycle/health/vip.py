@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.talos.errors import NotReady, TalosError
-from talos_stacks.clients.talos.kubernetes_images import KUBELET
+from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.conditions import Condition, Unmet

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
 from talos_stacks.clients.talos.errors import redact
-from talos_stacks.clients.talos.system import read_security_state
+from talos_stacks.clients.talos.hardware import read_security_state
 from talos_stacks.lifecycle.health.manifest_status import manifest_faults
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, find_room, select_disks
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived

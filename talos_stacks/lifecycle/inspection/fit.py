@@ -7,8 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.hardware import MBR, Hardware, is_drive, is_physical, read_hardware
-from talos_stacks.clients.talos.system import read_security_state
+from talos_stacks.clients.talos.hardware import MBR, Hardware, is_drive, is_physical, read_hardware, read_security_state
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, erased_disks, format_size
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived

@@ -12,9 +12,8 @@ from pathlib import Path
 from typing import Self
 
 from talos_stacks.clients.talos import Client, TalosError
-from talos_stacks.clients.talos.hardware import is_physical, mac_address, read_links
+from talos_stacks.clients.talos.hardware import is_physical, mac_address, read_identity, read_links
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.clients.talos.system import read_identity
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.platforms.bare_metal.servers import identifiers

@@ -7,7 +7,7 @@ from enum import Enum
 from functools import partial
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, pods
-from talos_stacks.clients.kubernetes.kube_vip import read_kube_vip
+from talos_stacks.clients.kubernetes.addons import read_kube_vip
 from talos_stacks.clients.kubernetes.pods import Pod
 from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError

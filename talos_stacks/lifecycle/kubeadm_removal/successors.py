@@ -8,8 +8,7 @@ import json
 from collections.abc import Collection, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes, unless_not_found
-from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
-from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
+from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS, merge_data, read_data
 from talos_stacks.clients.kubernetes.nodes import REGION_LABEL, ZONE_LABEL
 from talos_stacks.clients.talos import CredentialsError, TalosError
 from talos_stacks.clients.talos.pool import ClientPool

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
-from talos_stacks.clients.kubernetes.deprecated import requested_removed_apis, stored_removed_resources
+from talos_stacks.clients.kubernetes.objects import requested_removed_apis, stored_removed_resources
 from talos_stacks.clients.talos import TalosError
-from talos_stacks.clients.talos.kubernetes_images import arguments, images, tag
+from talos_stacks.clients.talos.machine_config import arguments, images, tag
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.conditions import WORKER, control_plane_checks

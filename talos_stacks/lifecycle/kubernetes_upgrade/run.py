@@ -8,7 +8,7 @@ from functools import cached_property, partial
 
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
-from talos_stacks.clients.talos.kubernetes_images import (
+from talos_stacks.clients.talos.machine_config import (
     API_SERVER,
     COMPONENTS,
     CONTROL_PLANE,

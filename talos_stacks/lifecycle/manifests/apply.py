@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, managers
-from talos_stacks.clients.kubernetes.gitops import external_owner
+from talos_stacks.clients.kubernetes import Client, KubernetesError, ownership
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
+from talos_stacks.clients.kubernetes.ownership import external_owner
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.manifests.takeover import DesiredObject, Takeover, find_takeovers
 
@@ -238,7 +238,7 @@ class Applier:
         path = resource.path(reference.namespace, reference.name)
         # A controller may have reacted to a change of this run. A dry run would report its work as drift, and the
         # conversion of the managers needs the latest resourceVersion.
-        if before is None or outcome.changed or self._dry_run or managers.upgrade_managed_fields(before) is not None:
+        if before is None or outcome.changed or self._dry_run or ownership.upgrade_managed_fields(before) is not None:
             before = await self.objects.get(path)
         if before and (other := external_owner(before)):
             outcome.taken_over[reference] = other
@@ -262,12 +262,12 @@ class Applier:
         if resource.namespaced:
             metadata["namespace"] = desired.reference.namespace
         if self._inventory_name:
-            metadata["annotations"] = {**metadata.get("annotations", {}), inventory.ANNOTATION: self._inventory_name}
+            metadata["annotations"] = {**metadata.get("annotations", {}), ownership.ANNOTATION: self._inventory_name}
         return _encode_string_data({**desired.object, "metadata": metadata})
 
     async def _upgrade_managers(self, path: str, live: Object | None) -> bool:
         """Convert Talos's Update entries in managedFields to an Apply entry, and return whether there were any."""
-        entries = None if live is None or self._dry_run else managers.upgrade_managed_fields(live)
+        entries = None if live is None or self._dry_run else ownership.upgrade_managed_fields(live)
         if live is None or entries is None:
             return False
         # The resourceVersion makes a concurrent write fail this patch, so that it is retried.
@@ -278,14 +278,14 @@ class Applier:
     async def _apply(self, path: str, desired: dict[str, Any]) -> Object:
         """Apply an object, leaving the replica count to its owner. Raises _TakenOverError for any other conflict."""
         try:
-            return await self._client.apply(path, desired, managers.TALOS, dry_run=self._dry_run)
+            return await self._client.apply(path, desired, ownership.TALOS, dry_run=self._dry_run)
         except KubernetesError as error:
-            conflicts = managers.conflicts(error)
+            conflicts = ownership.conflicts(error)
             if error.status != HTTPStatus.CONFLICT or not conflicts:
                 raise
-            others = {name: fields for name, fields in conflicts.items() if not managers.is_talos(name)}
+            others = {name: fields for name, fields in conflicts.items() if not ownership.is_talos(name)}
         if not others:
-            return await self._client.apply(path, desired, managers.TALOS, force=True, dry_run=self._dry_run)
+            return await self._client.apply(path, desired, ownership.TALOS, force=True, dry_run=self._dry_run)
         if {path_in_object for fields in others.values() for path_in_object in fields} != {_REPLICAS}:
             raise _TakenOverError(", ".join(sorted(others)))
         spec = {key: value for key, value in desired["spec"].items() if key != "replicas"}
@@ -333,5 +333,5 @@ def _content(live: Object) -> dict[str, Any]:
     volatile = ("annotations", "generation", "managedFields", "resourceVersion")
     metadata = {key: value for key, value in live["metadata"].items() if key not in volatile}
     annotations = live["metadata"].get("annotations") or {}
-    metadata["annotations"] = {key: value for key, value in annotations.items() if key != inventory.ANNOTATION}
+    metadata["annotations"] = {key: value for key, value in annotations.items() if key != ownership.ANNOTATION}
     return {key: value for key, value in live.items() if key not in ("metadata", "status")} | {"metadata": metadata}

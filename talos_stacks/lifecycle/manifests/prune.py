@@ -3,11 +3,10 @@
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, managers
-from talos_stacks.clients.kubernetes.claims import find_claim_owners
-from talos_stacks.clients.kubernetes.content import find_contained_object
-from talos_stacks.clients.kubernetes.gitops import external_owner
+from talos_stacks.clients.kubernetes import Client, KubernetesError, ownership
+from talos_stacks.clients.kubernetes.dependents import find_claim_owners, find_contained_object
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
+from talos_stacks.clients.kubernetes.ownership import external_owner
 from talos_stacks.lifecycle.manifests.apply import describe_rejection
 from talos_stacks.lifecycle.manifests.spec import DATA_KINDS
 
@@ -59,7 +58,7 @@ class Pruner:
             else:
                 result.deleted.append(reference)
         for name in self._inventories:
-            await inventory.write(self._client, name, remove={*unlisted} & await inventory.read(self._client, name))
+            await ownership.write(self._client, name, remove={*unlisted} & await ownership.read(self._client, name))
         return result
 
     async def _delete(self, path: str, live: Object) -> str:
@@ -73,7 +72,7 @@ class Pruner:
         return ""
 
     async def _unlisted(self) -> list[Reference]:
-        entries = [await inventory.read(self._client, name) for name in self._inventories]
+        entries = [await ownership.read(self._client, name) for name in self._inventories]
         stale = set[Reference]().union(*entries) - self._desired
         return sorted(stale, key=lambda reference: (_LAST.get(reference.kind, 0), reference))
 
@@ -93,7 +92,7 @@ class Pruner:
         """Return why an object must be kept, or an empty string if it belongs to Talos alone."""
         if other := external_owner(live):
             return f"{other} manages it"
-        if others := managers.other_managers(live):
+        if others := ownership.other_managers(live):
             return f"{', '.join(others)} took it over"
         annotations = live["metadata"].get("annotations") or {}
         if annotations.get("helm.sh/resource-policy") == "keep":

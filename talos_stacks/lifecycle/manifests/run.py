@@ -5,10 +5,10 @@ from collections.abc import Awaitable, Callable, Container, Mapping, Sequence, S
 from contextlib import suppress
 from typing import Any
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
+from talos_stacks.clients.kubernetes import Client, KubernetesError, controllers, ownership
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.manifests import name_of
+from talos_stacks.clients.talos.machine_config import name_of
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
@@ -103,10 +103,10 @@ class _Sync:
         if self._listing.prunes:
             # Update the inventory first, so that an interrupted update leaves no untracked object.
             known = {item.reference for item in self._desired.values() if item.resource}
-            await inventory.move(api, known, source=inventory.SECRETS, target=inventory.NAME)
+            await ownership.move(api, known, source=ownership.SECRETS, target=ownership.NAME)
             # A control plane puts a Secret back into Talos's inventory for as long as its config has a copy.
-            await inventory.move(api, self._secrets, source=inventory.NAME, target=inventory.SECRETS)
-        workloads = {reference: item for reference, item in self._desired.items() if rollouts.is_workload(reference)}
+            await ownership.move(api, self._secrets, source=ownership.NAME, target=ownership.SECRETS)
+        workloads = {reference: item for reference, item in self._desired.items() if controllers.is_workload(reference)}
         planned = await Applier(api, inventory_name=self._listing.inventory_name, dry_run=True).run(workloads)
         # The entries precede the changes, so that an interrupted sync loses none. But a webhook that rejects them must
         # not stop the apply, which may repair that webhook.
@@ -259,7 +259,7 @@ async def record_new_cluster(
             return error.message
         # The unlisted objects are not created either if the node lists no manifests, as in the default lab.
         if listed:
-            workloads[:] = filter(rollouts.is_workload, await Applier(api).resolve({**listed, "": unlisted}))
+            workloads[:] = filter(controllers.is_workload, await Applier(api).resolve({**listed, "": unlisted}))
             await unverified.record(api, workloads, workloads)
         return ""
 

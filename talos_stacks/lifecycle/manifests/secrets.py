@@ -8,10 +8,10 @@ import json
 from collections import defaultdict
 from collections.abc import Collection
 
-from talos_stacks.clients.kubernetes import Client, inventory, managers
+from talos_stacks.clients.kubernetes import Client, ownership
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.manifests import name_of
+from talos_stacks.clients.talos.machine_config import name_of
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
@@ -35,13 +35,13 @@ async def write_secrets(secrets: Secrets, credentials: Credentials, report: Repo
 
     async def write(api: Client) -> str:
         nonlocal outcome, postponed, removed
-        applying = Applier(api, inventory_name=inventory.SECRETS)
+        applying = Applier(api, inventory_name=ownership.SECRETS)
         try:
             removed = await find_removed_secrets(secrets, applying, client_pool)
         except TalosError as error:
             return error.message
         desired = await applying.resolve({"": secrets.objects}, removed)
-        await inventory.move(api, desired.keys(), source=inventory.NAME, target=inventory.SECRETS)
+        await ownership.move(api, desired.keys(), source=ownership.NAME, target=ownership.SECRETS)
         postponed = await _create_namespaces(api, secrets, desired.keys(), client_pool, wait_options)
         outcome = await applying.run({key: item for key, item in desired.items() if key not in postponed})
         for reference, verb in outcome.actions.items():
@@ -96,7 +96,7 @@ async def _create_namespaces(
         listing = await read_desired_manifests(manifests, client_pool, wait_options)
         known = _namespaces(listing) | known
     for name in sorted(missing & known.keys()):
-        await api.apply(paths[name], known[name], managers.TALOS)
+        await api.apply(paths[name], known[name], ownership.TALOS)
     if listing.manifests and not listing.staged:
         return []
     return [reference for reference in desired if reference.namespace in missing - known.keys()]

@@ -137,7 +137,7 @@ def _is_same(name: str, old: str, new: str) -> bool:
     """One release can hide a text that another one has stored."""
     if old == new:
         return True
-    from talos_stacks.clients.talos.manifests import digest  # slow to import
+    from talos_stacks.clients.talos.machine_config import digest  # slow to import
 
     return digest((name, str(old))) == new or digest((name, str(new))) == old
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence, Set
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.manifests import describe_manifest, name_of
+from talos_stacks.clients.talos.machine_config import describe_manifest, name_of
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.health.manifest_status import is_built_in
 from talos_stacks.lifecycle.health.polling import NO_RETRY, WaitOptions

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.kubernetes.gitops import deploying_tool
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
+from talos_stacks.clients.kubernetes.ownership import deploying_tool
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import all_of
 

@@ -6,13 +6,11 @@ the sync does, so only a missing key shows that it is new. All functions raise K
 
 from collections.abc import Collection, Container, Iterable, Mapping
 
-from talos_stacks.clients.kubernetes import Client, nodes, rollouts
+from talos_stacks.clients.kubernetes import Client, controllers, nodes
 from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
-from talos_stacks.clients.kubernetes.controllers import Controllers
-from talos_stacks.clients.kubernetes.gitops import external_owner
-from talos_stacks.clients.kubernetes.inventory import key_of, reference_of
+from talos_stacks.clients.kubernetes.controllers import Controllers, Pending
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.rollouts import Pending
+from talos_stacks.clients.kubernetes.ownership import external_owner, key_of, reference_of
 
 NAME = "talos-stacks-manifest-workloads"
 _UNVERIFIED, _VERIFIED = "unverified", "verified"
@@ -49,8 +47,8 @@ async def observe(api: Client) -> Rollouts:
         controller = await Controllers(api).get(reference)
         if controller is None or external_owner(controller.found):
             continue  # The user has deleted it, or has handed it over. The entry applies again if it comes back.
-        is_rolling = rollouts.has_rolling_update(controller.found)
-        observed[reference] = await rollouts.read_pending(api, controller.found, listed) if is_rolling else None
+        is_rolling = controllers.has_rolling_update(controller.found)
+        observed[reference] = await controllers.read_pending(api, controller.found, listed) if is_rolling else None
     return observed
 
 

@@ -10,7 +10,7 @@ from itertools import compress
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, address_map
 from talos_stacks.clients.talos.errors import ProxiedError
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.clients.talos.route_search import is_unroutable
+from talos_stacks.clients.talos.routes import is_unroutable
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.health.polling import label

@@ -9,10 +9,16 @@ from functools import partial
 from typing import Any, TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
-from talos_stacks.clients.kubernetes.drain import has_workload_pods, is_unmanaged, pods_to_evict
-from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
-from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, ReplacementError
+from talos_stacks.clients.kubernetes.drain import (
+    NO_GUARD,
+    DrainGuard,
+    ReplacementError,
+    has_workload_pods,
+    is_unmanaged,
+    pods_to_evict,
+)
 from talos_stacks.clients.kubernetes.nodes import Node
+from talos_stacks.clients.kubernetes.pods import delete_daemon_pods_at
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool

@@ -7,8 +7,8 @@ from talos_stacks.clients.kubernetes.drain import is_unmanaged, pods_to_evict
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.kubernetes.volumes import local_volumes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.clients.talos.hardware import mounts_outside_ephemeral
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.clients.talos.volumes import mounts_outside_ephemeral
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import ONE_TRY, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import any_api

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes, probe_pods
-from talos_stacks.clients.kubernetes.events import last_warning
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes, pods
+from talos_stacks.clients.kubernetes.objects import last_warning
 from talos_stacks.clients.kubernetes.pods import Pod
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
@@ -77,28 +77,28 @@ class PodProbe:
         self.subjects = list(nodes.match({each.name: each.address for each in self._machines}, listed).values())
         probed = [*self.subjects, *_choose_reference([node for node in listed if node not in self.subjects])]
         if not self._has_begun:
-            await probe_pods.delete_all(api)
+            await pods.delete_all(api)
             self._has_begun = True
-        found = await probe_pods.by_node(api)
-        self.pods = [(node, found.get(node.name) or await probe_pods.create(api, node.name)) for node in probed]
+        found = await pods.by_node(api)
+        self.pods = [(node, found.get(node.name) or await pods.create(api, node.name)) for node in probed]
 
     async def connect(self) -> list[Connection]:
         """Connect to the pods that have an address. Skip the API servers that are down."""
 
         async def attempt(server: NodeRef, api: Client, node: Node, pod: Pod) -> Connection:
-            return Connection(server, node, await probe_pods.connect(api, pod))
+            return Connection(server, node, await pods.connect(api, pod))
 
         clients = await asyncio.gather(*(client_if_ready(self._client_pool, each) for each in self._control_planes))
         servers = zip(self._control_planes, clients, strict=True)
         ready = [(server, api) for server, api in servers if isinstance(api, Client)]
-        targets = [(node, pod) for node, pod in self.pods if probe_pods.address_of(pod)]
+        targets = [(node, pod) for node, pod in self.pods if pods.address_of(pod)]
         return await gather_few(attempt(*server, *target) for server in ready for target in targets)
 
     def explain(self, connections: Sequence[Connection]) -> Unknown:
         """Say why these connections prove nothing: a pod has no address, or none of them crosses nodes."""
         for node, pod in self.pods:
-            if not probe_pods.address_of(pod):
-                reason = probe_pods.rejection(pod) or "it is pending"
+            if not pods.address_of(pod):
+                reason = pods.rejection(pod) or "it is pending"
                 return Unknown(f"the probe pod on {node.name} has no address: {reason}", "")
         reason = next((f" ({each.failure})" for each in connections if each.failure), "")
         return Unknown(f"no API server reaches a pod on another node{reason}", "")
@@ -108,7 +108,7 @@ class PodProbe:
         subject = self._machines[-1]
         try:
             if self._has_begun:
-                await poll_api(self._client_pool, self._control_planes, subject, QUICK_PROBE, probe_pods.delete_all)
+                await poll_api(self._client_pool, self._control_planes, subject, QUICK_PROBE, pods.delete_all)
         except (NotReady, KubernetesError) as error:
             warn(report, f"{label(subject)}: cannot delete the probe pods in kube-system: {error}")
 
@@ -222,7 +222,7 @@ async def _check_joined(probe: PodProbe, api: Client) -> Unmet | None:
     """Return an Unknown if the result proves nothing."""
     await probe.place(api)
     for node, pod in probe.pods:
-        if node in probe.subjects and not probe_pods.address_of(pod) and not probe_pods.rejection(pod):
+        if node in probe.subjects and not pods.address_of(pod) and not pods.rejection(pod):
             reason = masked_line(await last_warning(api, pod), _MAX_MESSAGE)
             seen = f"a pod on {node.name} gets no address" + (f" ({reason})" if reason else "")
             return Unmet(seen, "see the CNI's pod on that node")
@@ -234,7 +234,7 @@ async def _check_joined(probe: PodProbe, api: Client) -> Unmet | None:
         return Unmet(str(fault), _PORTS_HINT)
     if failed:
         return Unknown(f"{failed[0]}, which may be a fault of the older node alone", "")
-    return None if all(probe_pods.address_of(pod) for _, pod in probe.pods) else probe.explain(connections)
+    return None if all(pods.address_of(pod) for _, pod in probe.pods) else probe.explain(connections)
 
 
 def _may_be_old_fault(failed: Connection, probe: PodProbe, connections: Sequence[Connection]) -> bool:

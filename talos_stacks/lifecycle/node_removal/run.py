@@ -11,8 +11,8 @@ from functools import partial
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import Client, Credentials, NotReady, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, Code, EndpointError, ProxiedError, WrongMachineError
+from talos_stacks.clients.talos.hardware import awaits_installation, labels_to_wipe
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wipe
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, pods
-from talos_stacks.clients.kubernetes.node_addons import NOT_USABLE, NodeAddons, is_cloud_controller, is_cni
+from talos_stacks.clients.kubernetes.addons import NOT_USABLE, NodeAddons, is_cloud_controller, is_cni
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool

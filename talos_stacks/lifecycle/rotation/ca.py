@@ -5,7 +5,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, managers, unless_not_found
+from talos_stacks.clients.kubernetes import Client, KubernetesError, ownership, unless_not_found
 from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import Roster
@@ -102,7 +102,7 @@ async def _create_secret(token: str, api: Client) -> None:
         "type": _TYPE,
         "data": {key: encode_pem(value) for key, value in data.items()},
     }
-    await api.apply(f"{_SECRETS}/{_name(token)}", manifest, managers.TALOS)
+    await api.apply(f"{_SECRETS}/{_name(token)}", manifest, ownership.TALOS)
 
 
 async def _delete_secrets(tokens: Sequence[str], api: Client) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from talos_stacks.clients.talos.kubernetes_images import documents_in, entry
+from talos_stacks.clients.talos.machine_config import documents_in, entry
 from talos_stacks.core.errors import OperationError
 from talos_stacks.machinery.secrets import KeyPair
 

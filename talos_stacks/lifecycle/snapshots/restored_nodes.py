@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.kubernetes_images import KUBELET
+from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health import kubelet

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.client import unless_not_found
-from talos_stacks.clients.kubernetes.content import find_contained_object
+from talos_stacks.clients.kubernetes.dependents import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import progress

@@ -21,7 +21,6 @@ from talos_stacks.clients.kubernetes.controllers import (
     revision_of,
 )
 from talos_stacks.clients.kubernetes.objects import Object, Reference
-from talos_stacks.clients.kubernetes.placement import is_meant_for, is_pinned
 from talos_stacks.clients.kubernetes.pods import (
     Pod,
     age_seconds,
@@ -29,6 +28,8 @@ from talos_stacks.clients.kubernetes.pods import (
     is_active,
     is_failing,
     is_finished,
+    is_meant_for,
+    is_pinned,
     is_ready,
     is_serving,
     pods_on,

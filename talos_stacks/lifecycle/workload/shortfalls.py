@@ -16,15 +16,14 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
-from talos_stacks.clients.kubernetes.events import last_warning
-from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.placement import is_meant_for
+from talos_stacks.clients.kubernetes.objects import Reference, last_warning
 from talos_stacks.clients.kubernetes.pods import (
     Pod,
     describe,
     has_negative_priority,
     is_active,
     is_failing,
+    is_meant_for,
     is_serving,
     name_of,
     pods_on,

@@ -13,7 +13,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.clients.talos.manifests import cluster_scoped_kinds
+from talos_stacks.clients.talos.machine_config import cluster_scoped_kinds
 from talos_stacks.findings import secret_placeholder
 from talos_stacks.machineconfig.charts import with_placeholders
 from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves

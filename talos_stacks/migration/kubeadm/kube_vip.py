@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 
-from talos_stacks.clients.kubernetes.kube_vip import KubeVipSettings, read_kube_vip
+from talos_stacks.clients.kubernetes.addons import KubeVipSettings, read_kube_vip
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import Object

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Any
 
-from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
+from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE, token_fields
 

@@ -8,7 +8,7 @@ from typing import ParamSpec, TypeVar
 
 from talos_stacks.clients.redfish import Redfish, RedfishError, RedfishSystem
 from talos_stacks.clients.talos import Client, TalosError
-from talos_stacks.clients.talos.system import read_identity
+from talos_stacks.clients.talos.hardware import read_identity
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import Finding, Location, Severity
 from talos_stacks.platforms.bare_metal.servers import BootIso, identifiers, is_reachable

@@ -5,8 +5,7 @@ from http import HTTPStatus
 from ipaddress import ip_network
 from typing import Any
 
-from talos_stacks.clients.openstack import CloudError, Session
-from talos_stacks.clients.openstack_forwards import FloatingIp
+from talos_stacks.clients.openstack import CloudError, FloatingIp, Session
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.platforms.checks import (
     Access,

@@ -4,8 +4,7 @@ import contextlib
 from collections.abc import Collection, Iterator
 from typing import Self, cast
 
-from talos_stacks.clients.openstack import CloudError
-from talos_stacks.clients.openstack_forwards import FloatingIp
+from talos_stacks.clients.openstack import CloudError, FloatingIp
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT, PortForward
 from talos_stacks.machineconfig.ingress import security_group_rules
 from talos_stacks.platforms.clients import openstack_login, platform_client

@@ -3,8 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from talos_stacks.clients.scaleway import Client
-from talos_stacks.clients.scaleway.instances import ServerType, server_types, shortages
+from talos_stacks.clients.scaleway import Client, ServerType, server_types, shortages
 from talos_stacks.findings import Finding, Severity, did_you_mean
 from talos_stacks.topology import ScalewayNode, Topology
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.scaleway.client import Client, ScalewayError
+from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.findings import Finding, Location, Severity, join_names, plural
 from talos_stacks.platforms.checks import (
     Access,

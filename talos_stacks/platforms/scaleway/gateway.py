@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator, Collection, Iterator
 from http import HTTPStatus
 from typing import Self, cast
 
+from talos_stacks.clients import scaleway as api
 from talos_stacks.clients.scaleway import ScalewayError
-from talos_stacks.clients.scaleway import gateway as api
 from talos_stacks.core.ports import TALOS_API_PORT, PortForward
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.platforms.gateway import Gateway, PortForwardError, StateSource

@@ -9,8 +9,7 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
-from talos_stacks.clients.scaleway import ScalewayError
-from talos_stacks.clients.scaleway.instances import delete_server
+from talos_stacks.clients.scaleway import ScalewayError, delete_server
 from talos_stacks.core.errors import OperationError
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.state import StateIndex, StateResource

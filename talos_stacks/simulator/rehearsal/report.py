@@ -11,9 +11,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.output.erasures import format_erasures
-from talos_stacks.cli.output.table import format_table
-from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.cli.output.plan_text import format_erasures
+from talos_stacks.cli.output.terminal import colorize, format_table, printable
 from talos_stacks.core.console.wrapping import keep_whole, wrap
 from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.engine.launcher import Launch

@@ -17,8 +17,8 @@ from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.live import LiveDisplay
-from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row
+from talos_stacks.cli.output.progress.view import PlainDisplay
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.progress import activity, importing, still_waiting

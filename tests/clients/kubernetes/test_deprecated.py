@@ -1,6 +1,6 @@
 """Finding stored objects that the next Kubernetes release cannot read."""
 
-from talos_stacks.clients.kubernetes.deprecated import stored_removed_resources
+from talos_stacks.clients.kubernetes.objects import stored_removed_resources
 from talos_stacks.machinery.component_arguments import resources_removed_by
 from talos_stacks.machinery.releases.versions import Contract
 from tests.clients.kubernetes.server import Api

@@ -2,7 +2,7 @@
 
 from unittest.mock import AsyncMock
 
-from talos_stacks.clients.kubernetes.host_network import delete_daemon_pods_at
+from talos_stacks.clients.kubernetes.pods import delete_daemon_pods_at
 from tests.clients.kubernetes.server import pod
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, drain
-from talos_stacks.clients.kubernetes.last_pods import NO_GUARD, DrainGuard, ReplacementError
+from talos_stacks.clients.kubernetes.drain import NO_GUARD, DrainGuard, ReplacementError
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from tests.memory_cluster.calls import ALWAYS

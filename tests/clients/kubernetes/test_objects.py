@@ -4,13 +4,13 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.clients.kubernetes import KubernetesError, inventory, managers
+from talos_stacks.clients.kubernetes import KubernetesError, ownership
 from talos_stacks.clients.kubernetes.client import Cause
-from talos_stacks.clients.kubernetes.content import find_contained_object
+from talos_stacks.clients.kubernetes.dependents import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from tests.clients.kubernetes.store import Json, Store
 
-INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{inventory.NAME}"
+INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.NAME}"
 ROLE = Reference("ClusterRole", "", "system:coredns", "rbac.authorization.k8s.io")
 HELLO = Reference("ConfigMap", "default", "hello_there")
 
@@ -49,15 +49,15 @@ async def test_unknown_kind_has_no_resource() -> None:
 async def test_inventory_uses_talos_keys_and_keeps_other_entries() -> None:
     store = Store()
     async with store.client() as client:
-        await inventory.write(client, add=[ROLE, HELLO])
+        await ownership.write(client, add=[ROLE, HELLO])
         assert store.objects[INVENTORY]["data"] == {
             "_system__coredns_rbac.authorization.k8s.io_ClusterRole": "",
             "default_hello_there__ConfigMap": "",
         }
-        assert await inventory.read(client) == {ROLE, HELLO}
+        assert await ownership.read(client) == {ROLE, HELLO}
         store.objects[INVENTORY]["data"]["default_of-a-machine__Secret"] = ""
-        await inventory.write(client, remove=[ROLE])
-        assert await inventory.read(client) == {HELLO, Reference("Secret", "default", "of-a-machine")}
+        await ownership.write(client, remove=[ROLE])
+        assert await ownership.read(client) == {HELLO, Reference("Secret", "default", "of-a-machine")}
 
 
 def entry(manager: str, operation: str, *fields: str, **more: str) -> Json:
@@ -73,10 +73,10 @@ def test_only_talos_update_entries_are_merged_into_apply() -> None:
         "metadata": {"managedFields": [entry("talos", "Update", "a"), entry("talosctl-linux-amd64", "Update", "b")]}
     }
     live["metadata"]["managedFields"] += [entry("talos", "Apply", "c"), entry("kubectl-edit", "Update", "d")]
-    theirs, ours = managers.upgrade_managed_fields(live) or []
+    theirs, ours = ownership.upgrade_managed_fields(live) or []
     assert theirs == entry("kubectl-edit", "Update", "d")
     assert ours["operation"] == "Apply" and set(ours["fieldsV1"]["f:data"]) == {"f:a", "f:b", "f:c"}
-    assert managers.upgrade_managed_fields({"metadata": {"managedFields": [theirs, ours]}}) is None
+    assert ownership.upgrade_managed_fields({"metadata": {"managedFields": [theirs, ours]}}) is None
 
 
 def test_rollout_restart_and_status_updates_are_not_ownership() -> None:
@@ -85,14 +85,14 @@ def test_rollout_restart_and_status_updates_are_not_ownership() -> None:
         entry("kubelet", "Update", subresource="status"),
         entry("talos", "Apply"),
     ]
-    assert managers.other_managers({"metadata": {"managedFields": entries}}) == []
-    assert managers.other_managers({"metadata": {"managedFields": [*entries, entry("helm", "Update")]}}) == ["helm"]
+    assert ownership.other_managers({"metadata": {"managedFields": entries}}) == []
+    assert ownership.other_managers({"metadata": {"managedFields": [*entries, entry("helm", "Update")]}}) == ["helm"]
 
 
 def test_conflicts_are_grouped_by_field_manager() -> None:
     message = 'conflict with "kubectl" with subresource "scale" using apps/v1'
     error = KubernetesError("", 409, "", "Conflict", (Cause("FieldManagerConflict", ".spec.replicas", message),))
-    assert managers.conflicts(error) == {"kubectl": [".spec.replicas"]}
+    assert ownership.conflicts(error) == {"kubectl": [".spec.replicas"]}
 
 
 async def test_namespace_content_ignores_builtin_and_owned_objects() -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.kubernetes import Node
-from talos_stacks.clients.kubernetes.placement import is_meant_for, is_pinned
+from talos_stacks.clients.kubernetes.pods import is_meant_for, is_pinned
 
 
 def node(*taints):

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from talos_stacks.clients.kubernetes.controllers import has_rolling_update, pending_reason, read_pending
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, Node
-from talos_stacks.clients.kubernetes.rollouts import has_rolling_update, pending_reason, read_pending
 from tests.clients.kubernetes.store import Store
 from tests.contract.rollouts import RECORDING
 from tests.contract.rollouts.scenarios import HEALTHY, WITH_DEAD_NODE

@@ -7,7 +7,7 @@ from hyperframe.frame import DataFrame, Frame, PingFrame
 from hypothesis import given
 from hypothesis import strategies as st
 
-from talos_stacks.clients.talos.framing import MAX_FRAME, FrameMerger, FramingError, MessageSplitter
+from talos_stacks.clients.talos.channel import MAX_FRAME, FrameMerger, FramingError, MessageSplitter
 
 
 def parse(data):

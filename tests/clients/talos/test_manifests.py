@@ -1,6 +1,6 @@
 """Reading the declared manifests from v1alpha1 and multi-document machine configs."""
 
-from talos_stacks.clients.talos.manifests import declared, dropped_objects, name_of, objects_of
+from talos_stacks.clients.talos.machine_config import declared, dropped_objects, name_of, objects_of
 
 OLDER = """
 cluster:

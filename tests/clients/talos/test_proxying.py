@@ -106,7 +106,7 @@ async def test_node_without_a_route_is_reached_through_a_control_plane(host, dro
 
 
 async def test_direct_route_and_refused_connection_involve_no_control_plane(host, monkeypatch):
-    monkeypatch.setattr("talos_stacks.clients.talos.route_search._HEAD_START", 60)
+    monkeypatch.setattr("talos_stacks.clients.talos.routes._HEAD_START", 60)
     since = len(host.lab.events("call"))
     async with host.client("w1") as client:
         assert await client.hostname() == "w1" and client.certificate

@@ -6,7 +6,7 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, SCHEDULER
+from talos_stacks.clients.talos.machine_config import API_SERVER, KUBELET, SCHEDULER
 from talos_stacks.lifecycle.health import vip
 from talos_stacks.lifecycle.kubernetes_upgrade.run import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages

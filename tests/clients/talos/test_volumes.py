@@ -8,8 +8,7 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos.hardware import VolumeStatus
-from talos_stacks.clients.talos.volumes import awaits_installation
+from talos_stacks.clients.talos.hardware import VolumeStatus, awaits_installation
 
 pytestmark = pytest.mark.asyncio
 IN_CONTAINER = yaml.safe_load(Path(__file__).with_name("state-volume-in-container.yaml").read_text())["spec"]

@@ -7,7 +7,7 @@ import pytest
 import yaml
 from talos_stacks.components.changes.change import StackChange
 
-from talos_stacks.clients.talos.manifests import declared, settings_digest
+from talos_stacks.clients.talos.machine_config import declared, settings_digest
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.state import StateResource

@@ -13,8 +13,7 @@ import pytest
 from talos_stacks.components.nodes.openstack.gateway import gateway_outputs
 from talos_stacks.components.nodes.openstack.guest_agent import PROPERTY
 
-from talos_stacks.clients.openstack import CloudError, Session
-from talos_stacks.clients.openstack_forwards import FloatingIp, ForwardingRule, UnusableError
+from talos_stacks.clients.openstack import CloudError, FloatingIp, ForwardingRule, Session, UnusableError
 from talos_stacks.core import tokens
 from talos_stacks.core.ports import PortForward
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS

@@ -10,7 +10,7 @@ import yaml
 from talos_stacks.components.changes.manifests import _describe_changes
 from talos_stacks.components.resources.manifests import _manifest_inputs, visible_manifests
 
-from talos_stacks.clients.talos.manifests import digest
+from talos_stacks.clients.talos.machine_config import digest
 from talos_stacks.lifecycle.manifests.spec import changed
 from talos_stacks.machineconfig import make_plan
 from tests.documents import document

@@ -13,7 +13,7 @@ from talos_stacks.components.rollout.context import RolloutContext
 
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
+from talos_stacks.clients.talos.credentials import KubeadmCredentials
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.spec import KubeadmMachine

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.clients.scaleway import Client, ScalewayError, instances
-from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, default_routes
+from talos_stacks.clients import scaleway
+from talos_stacks.clients.scaleway import Client, Gateway, PatRule, ScalewayError, default_routes
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.ports import PortForward
 from talos_stacks.engine.recovery.pending_operations import OrphanError
@@ -40,7 +40,7 @@ def play(monkeypatch: pytest.MonkeyPatch) -> Play:
         answer_with(monkeypatch, replay)
         return replay
 
-    monkeypatch.setattr(instances, "_POLL_INTERVAL", 0)
+    monkeypatch.setattr(scaleway, "_POLL_INTERVAL", 0)
     return install
 
 
@@ -56,16 +56,16 @@ def pending(kind: str, **inputs: Any) -> dict[str, Any]:
 
 async def test_instance_types_are_read_from_every_page(play: Play) -> None:
     replay = play(find(NIC, "GET", "products/servers")[:3])
-    types = await instances.server_types(Client("key"), ZONE)
+    types = await scaleway.server_types(Client("key"), ZONE)
     assert len(types) == 107 and all("per_page" in request.url.params for request in replay.requests)
-    assert types["PRO2-XXS"] == instances.ServerType("amd64", 2, 8 * 2**30)
+    assert types["PRO2-XXS"] == scaleway.ServerType("amd64", 2, 8 * 2**30)
     assert types["BASIC2-A2C-4G"].architecture == "arm64"
 
 
 async def test_instance_is_listed_without_its_root_volume(play: Play) -> None:
     attached = next(item for item in find(NIC, "GET", "servers/ID") if item.body["server"]["private_nics"])
     play([attached.as_list("servers", "server")])
-    (server,) = await instances.list_servers(Client("key"), ZONE, "project")
+    (server,) = await scaleway.list_servers(Client("key"), ZONE, "project")
     assert (server.id, server.volumes, len(server.private_nics)) == (attached.body["server"]["id"], set(), 1)
 
 

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from itertools import chain
 from typing import Any
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, nodes
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, ownership
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.ports import TALOS_API_PORT
 
@@ -167,7 +167,7 @@ async def secrets_in(kubeconfig: str, namespace: str) -> dict[str, dict[str, Any
     """Return each Secret's UID and decoded data, and whether Talos's inventory lists it."""
     async with connect(kubeconfig) as client:
         items = (await client.get(f"/api/v1/namespaces/{namespace}/secrets"))["items"]
-        listed = set(map(str, await inventory.read(client)))
+        listed = set(map(str, await ownership.read(client)))
     return {
         item["metadata"]["name"]: {
             "uid": item["metadata"]["uid"],

@@ -13,8 +13,8 @@ import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, Node
 from talos_stacks.clients.talos import Client, Credentials
+from talos_stacks.clients.talos.credentials import KubeadmCredentials
 from talos_stacks.clients.talos.errors import NotReady
-from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
 from talos_stacks.lifecycle.health import etcd

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients import talos
-from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, KUBELET, images
+from talos_stacks.clients.talos.machine_config import COMPONENTS, KUBELET, images
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.spec import NodeRef

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.clients.talos.kubernetes_images import arguments
+from talos_stacks.clients.talos.machine_config import arguments
 from talos_stacks.machinery.component_arguments import removed_in
 from talos_stacks.machinery.releases.versions import Contract
 

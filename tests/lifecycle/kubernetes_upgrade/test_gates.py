@@ -4,7 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
+from talos_stacks.clients.talos.machine_config import COMPONENTS
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.kubernetes_upgrade.run import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages

@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.clients import kubernetes, talos
-from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE
+from talos_stacks.clients.talos.machine_config import CONTROL_PLANE
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
 from talos_stacks.lifecycle.health.polling import WaitOptions

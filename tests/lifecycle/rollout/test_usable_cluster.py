@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from talos_stacks.clients.kubernetes import pods
-from talos_stacks.clients.kubernetes.node_addons import NodeAddons
+from talos_stacks.clients.kubernetes.addons import NodeAddons
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import any_api

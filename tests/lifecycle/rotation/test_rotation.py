@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
-from talos_stacks.clients.talos.kubernetes_images import documents_in
+from talos_stacks.clients.talos.machine_config import documents_in
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.ca import rotate

@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.kubernetes.kubeadm import read
+from talos_stacks.clients.kubernetes.config_maps import read
 from talos_stacks.findings import Finding, FindingsError, Severity
 from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.objects import read_texts

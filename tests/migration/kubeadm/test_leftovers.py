@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.clients.kubernetes.kubeadm import SAVED_LABELS
+from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS
 from talos_stacks.migration.kubeadm.leftovers import TOKENS, Leftovers
 from tests.migration.kubeadm.leftovers import NEW, NOW, OLD, RENEWAL, Lists, lists, named, node, token
 

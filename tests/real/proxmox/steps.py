@@ -6,8 +6,7 @@ from typing import Any
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos.hardware import read_volumes
-from talos_stacks.clients.talos.system import read_identity, read_system
+from talos_stacks.clients.talos.hardware import read_identity, read_system, read_volumes
 from tests.real.expectations import expect, expect_equal, expect_failure
 from tests.real.proxmox.host import Host
 from tests.real.proxmox.variables import WORKER_SIZE

@@ -17,12 +17,11 @@ import pytest_asyncio
 import yaml
 
 from talos_stacks.cli.commands.kubeadm.cleanup import NAMESPACE, recorded_fingerprint, rewrite_secrets
-from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inventory, managers
-from talos_stacks.clients.kubernetes.controllers import Controller, Controllers
+from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, ownership
+from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, read_pending
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, cordon, last_heartbeat, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
-from talos_stacks.clients.kubernetes.rollouts import read_pending
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions
@@ -275,7 +274,7 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
 
 async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
     """Apply one object, as the provider does."""
-    applier = Applier(client, inventory_name=inventory.NAME)
+    applier = Applier(client, inventory_name=ownership.NAME)
     return await applier.run(await applier.resolve({"99-own": [manifest]}))
 
 
@@ -370,11 +369,11 @@ async def test_talos_creates_bootstrap_manifests_and_inventory(cluster: Lab, cli
     assert session and "11-core-dns" in manifests(session)
 
     async def is_in_inventory() -> bool:
-        return Reference("Deployment", "kube-system", "coredns", "apps") in await inventory.read(client)
+        return Reference("Deployment", "kube-system", "coredns", "apps") in await ownership.read(client)
 
     await until(is_in_inventory, "CoreDNS is in the inventory")
     deployment = await client.get("/apis/apps/v1/namespaces/kube-system/deployments/coredns")
-    assert inventory.owner(deployment) == inventory.NAME and managers.other_managers(deployment) == []
+    assert ownership.owner(deployment) == ownership.NAME and ownership.other_managers(deployment) == []
 
 
 async def test_apply_removes_field_written_by_older_talos_and_is_idempotent(

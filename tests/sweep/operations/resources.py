@@ -8,9 +8,9 @@ from functools import cache
 import yaml
 from google.protobuf.json_format import ParseDict
 
-from talos_stacks.clients.kubernetes import inventory
+from talos_stacks.clients.kubernetes import ownership
 from talos_stacks.clients.talos.gen.resources_pb2 import ManifestSpec
-from talos_stacks.clients.talos.kubernetes_images import images, tag
+from talos_stacks.clients.talos.machine_config import images, tag
 from talos_stacks.core import tokens
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.plugin.resources.membership import MembershipResource
@@ -181,8 +181,8 @@ def _list_manifest(memory):
 def sync_manifests(world):
     memory = populate(world, 1, 1)
     _list_manifest(memory)
-    obsolete = _object("ConfigMap", "obsolete", uid="1", annotations={inventory.ANNOTATION: inventory.NAME})
-    listing = _object("ConfigMap", inventory.NAME, namespace="kube-system")
+    obsolete = _object("ConfigMap", "obsolete", uid="1", annotations={ownership.ANNOTATION: ownership.NAME})
+    listing = _object("ConfigMap", ownership.NAME, namespace="kube-system")
     managers = [{"manager": "talos", "operation": "Update", "apiVersion": "v1", "fieldsV1": {}}]
     memory.kubernetes.add("configmaps", _object("ConfigMap", "listed", managedFields=managers, resourceVersion="1"))
     memory.kubernetes.add("configmaps", obsolete, listing | {"data": {"default_obsolete__ConfigMap": ""}})

@@ -16,7 +16,7 @@ from talos_stacks.components.rollout.dead_member import remove_dead_member
 
 from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.clients.talos.gen.resources_pb2 import AddressStatusSpec, LinkStatusSpec
-from talos_stacks.clients.talos.kubernetes_images import KUBELET, with_image
+from talos_stacks.clients.talos.machine_config import KUBELET, with_image
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED

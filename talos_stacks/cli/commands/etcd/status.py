@@ -13,8 +13,7 @@ from talos_stacks.cli.options import (
     add_stack_option,
     add_talosconfig_option,
 )
-from talos_stacks.cli.output.table import format_table
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.cli.output.terminal import colorize, format_table, print_json, print_result
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE

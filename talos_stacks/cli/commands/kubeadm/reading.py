@@ -6,7 +6,7 @@ from pathlib import Path
 
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError
-from talos_stacks.clients.kubernetes.kubeadm import read
+from talos_stacks.clients.kubernetes.config_maps import read
 from talos_stacks.clients.talos import CredentialsError, https
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.errors import CliError

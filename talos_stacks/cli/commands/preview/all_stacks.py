@@ -14,7 +14,7 @@ from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
 from talos_stacks.cli.options import reject_with_all, resolve_project
-from talos_stacks.cli.output.erasures import ErasureLists, leading_erasures
+from talos_stacks.cli.output.plan_text import ErasureLists, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_json, print_markup, print_result, printable
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.cli.output.resource_kinds import describe_kind
+from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.state.proxmox import VmMigration

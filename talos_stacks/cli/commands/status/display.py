@@ -20,8 +20,15 @@ from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.output.diagram import build_diagram
 from talos_stacks.cli.output.html_report import Page, html
-from talos_stacks.cli.output.table import format_cell, format_table
-from talos_stacks.cli.output.terminal import colorize, print_json, print_markup, print_result, supports_color
+from talos_stacks.cli.output.terminal import (
+    colorize,
+    format_cell,
+    format_table,
+    print_json,
+    print_markup,
+    print_result,
+    supports_color,
+)
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.console import terminal_clock

@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, TRIED, DesiredState
-from talos_stacks.clients.kubernetes.node_addons import NOT_USABLE
+from talos_stacks.clients.kubernetes.addons import NOT_USABLE
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.members import describe_unknown_member

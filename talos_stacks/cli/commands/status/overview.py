@@ -19,8 +19,7 @@ from talos_stacks.cli.deployed.each_stack import Unreadable, read_each
 from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.deployed.state import NotDeployedError
 from talos_stacks.cli.options import resolve_project
-from talos_stacks.cli.output.table import format_cell, format_table
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
+from talos_stacks.cli.output.terminal import colorize, format_cell, format_table, print_json, print_result, warn
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.hints import address_hints_to

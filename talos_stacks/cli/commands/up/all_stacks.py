@@ -20,8 +20,8 @@ from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, deadline_environment, start_deadline
 from talos_stacks.cli.options import reject_with_all, resolve_project
-from talos_stacks.cli.output.erasures import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.html_report import format_seconds
+from talos_stacks.cli.output.plan_text import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result, printable
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack_order import StackOrder

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.output.erasures import format_erasures, leading_erasures
+from talos_stacks.cli.output.plan_text import format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.engine.erasure.erasures import descriptions_of, find_erasures
 from talos_stacks.engine.preview import PulumiPreview

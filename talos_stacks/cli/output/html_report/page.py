@@ -1,5 +1,6 @@
 """The content of the report, and its rendering."""
 
+import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -9,10 +10,32 @@ from typing import Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from talos_stacks.cli.output.html_report.changes import Group
 from talos_stacks.cli.output.html_report.timeline import Lane, Timeline
 from talos_stacks.core.secrets.masking import mask
 from talos_stacks.state.erasures import Descriptions, erasure_title
+
+
+@dataclass(frozen=True)
+class Group:
+    """Nodes that have identical changes."""
+
+    machines: tuple[str, ...]
+    changes: tuple[Mapping[str, Any], ...]
+    """Each has ``path``, ``kind``, ``secret``, ``cause`` (file and line), and ``old`` and ``new`` unless redacted."""
+    only: str | None = None
+    """``old`` or ``new`` if the nodes exist on that side only."""
+
+
+def grouped(nodes: Iterable[Mapping[str, Any]]) -> tuple[Group, ...]:
+    """Return the nodes that differ, grouped by their changes."""
+    groups: dict[str, list[Mapping[str, Any]]] = {}
+    for node in nodes:
+        if node["only"] or node["changes"]:
+            groups.setdefault(json.dumps([node["only"], node["changes"]]), []).append(node)
+    return tuple(
+        Group(tuple(node["node"] for node in members), tuple(members[0]["changes"]), members[0]["only"])
+        for members in groups.values()
+    )
 
 
 @dataclass(frozen=True)

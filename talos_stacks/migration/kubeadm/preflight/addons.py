@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.clients.kubernetes.budgets import has_unhealthy_pods
+from talos_stacks.clients.kubernetes.drain import has_unhealthy_pods
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding, show
 from talos_stacks.migration.kubeadm.kube_vip import find_kube_vip

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.kubernetes.kubeadm import config_map_names
+from talos_stacks.clients.kubernetes.config_maps import config_map_names
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding, Location

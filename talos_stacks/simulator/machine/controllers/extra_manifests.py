@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import yaml
 
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest
-from talos_stacks.clients.talos.manifests import ManifestLoader
+from talos_stacks.clients.talos.machine_config import ManifestLoader
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.kubernetes.manifests import Object, has_manifests

@@ -8,7 +8,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeAlias
 
-from talos_stacks.clients.kubernetes.node_addons import is_cloud_controller
+from talos_stacks.clients.kubernetes.addons import is_cloud_controller
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext

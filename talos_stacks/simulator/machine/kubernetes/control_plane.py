@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from talos_stacks.clients.talos import https, tls
-from talos_stacks.clients.talos.kubernetes_images import tag
+from talos_stacks.clients.talos.machine_config import tag
 from talos_stacks.lifecycle.health.static_pods import SECRETS_VERSION
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import releases

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 
-from talos_stacks.clients.kubernetes.node_addons import is_calico_installation
+from talos_stacks.clients.kubernetes.addons import is_calico_installation
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from talos_stacks.clients.talos.kubernetes_images import STATIC_PODS
+from talos_stacks.clients.talos.machine_config import STATIC_PODS
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.mini_apiserver.objects import Kind, Object, as_stored, local_etcd, merge_patch

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Protocol
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI
-from talos_stacks.clients.talos.kubernetes_images import tag
+from talos_stacks.clients.talos.machine_config import tag
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.journal import Details, JournalEvent
