@@ -8,7 +8,7 @@ import pulumi
 
 from .images import BootImages
 from .machine_secrets import MachineSecrets
-from .nodes.erasures import ErasureGuard
+from .nodes.guards import ErasureGuard
 from .runtime.sdk_patches import run_blocking, stand_for
 from .update.cluster_update import update_for
 from .update.machines import create_machines, move_nodes

@@ -22,7 +22,7 @@ from talos_stacks.topology.platforms import PLATFORMS
 from ..runtime.messages import removal_suffix
 from .base import PlatformModule
 from .disks import outputs_in
-from .replacements import requested_replacements
+from .guards import requested_replacements
 
 _MANUAL = "docs/reference/changes.md#what-an-update-may-erase"
 

@@ -10,8 +10,7 @@ from talos_stacks.core import tokens
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.state import Resource, StateIndex, StateResource
 
-from .inputs import changed_inputs
-from .rejections import Rejections
+from .hooks import Rejections, changed_inputs
 
 _DEVICE_INPUTS = ("interface", "device", "mapping", "id", "bridge", "vlanId", "macAddress", "datastoreId")
 """The inputs that tell a reader which device is meant."""

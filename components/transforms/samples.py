@@ -13,7 +13,7 @@ from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
-from ..nodes.replacements import with_sources
+from ..nodes.guards import with_sources
 
 if TYPE_CHECKING:
     from talos_stacks.topology.platforms.scaleway.foundation import Foundation

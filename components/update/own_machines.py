@@ -32,7 +32,7 @@ from talos_stacks.topology import Node, Topology
 
 from ..inputs.given_topology import GivenTopology
 from ..inputs.plan import validation_error
-from ..nodes.rejections import Rejections
+from ..nodes.hooks import Rejections
 from ..rollout.context import as_run_error
 from ..runtime.held_machines import MANUAL, Handler, HeldMachine, HeldMachines
 from ..runtime.plan_notes import log_note

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
-from talos_stacks.components.nodes.erasures import ErasureGuard
+from talos_stacks.components.nodes.guards import ErasureGuard
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.core import tokens

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.nodes import PLATFORMS
-from talos_stacks.components.nodes.reboots import RebootWarnings
+from talos_stacks.components.nodes.hooks import RebootWarnings
 
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import needs_reboot
 from talos_stacks.simulator.fake_providers.values import changed_properties

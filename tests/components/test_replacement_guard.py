@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
-from talos_stacks.components.nodes.replacements import ReplacementGuard, with_sources
+from talos_stacks.components.nodes.guards import ReplacementGuard, with_sources
 
 from talos_stacks.core import tokens
 from talos_stacks.state import StateIndex, urn_name

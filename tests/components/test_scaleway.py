@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.inputs.plan import check_environment
-from talos_stacks.components.nodes.scaleway import environment, platform, route
+from talos_stacks.components.nodes.scaleway import environment, network, platform
 from talos_stacks.components.nodes.scaleway.images import images_in_use, require_available
 
 from talos_stacks.topology import load
@@ -162,7 +162,7 @@ def test_preview_warns_of_missing_route_in_existing_network(
 ) -> None:
     warnings: list[str] = []
     monkeypatch.setattr(pulumi.log, "warn", warnings.append)
-    monkeypatch.setattr(route, "default_routes", AsyncMock(return_value=routes))
+    monkeypatch.setattr(network, "default_routes", AsyncMock(return_value=routes))
     requests(valid("scaleway-every-key"), secrets=SECRETS, preview=True)
     commands = [
         warning.split("`")[1]

@@ -1,7 +1,7 @@
 """Talos's own library accepts the partial configs that a Scaleway Instance gets as user data."""
 
 import pytest
-from talos_stacks.components.nodes.scaleway.user_data import plan_user_data
+from talos_stacks.components.nodes.scaleway.node import plan_user_data
 
 from talos_stacks.topology import load
 from tests.oracle.library import COMPARED_RELEASES, query_library

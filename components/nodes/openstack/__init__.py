@@ -1,16 +1,23 @@
-"""OpenStack servers that boot the Image Factory's openstack image (ADR 42)."""
+"""OpenStack servers that boot the Image Factory's openstack image (ADR 42).
+
+Check that each server of an import is the one that its node runs on (ADR 76).
+"""
 
 from typing import ClassVar
 
 from talos_stacks.topology.platforms.openstack import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
-from .changes import check_changes, replaced_nodes, retired_volumes
-from .identity import identify
+from ..machine_reports import MachineReports
+from .changes import check_changes, disks, replaced_nodes, retired_volumes
 from .node import Node
 from .platform import Platform
-from .provider import cloud, environment, lifecycle_secrets, read_security_groups
-from .sizes import disks
+from .provider import cloud, environment, lifecycle_secrets, read_security_groups, server_of
+
+
+async def identify(_: object, reports: MachineReports) -> None:
+    """Raise ``pulumi.RunError`` for a wrong server. Nova puts its ID into meta_data.json (api/metadata/base.py)."""
+    await reports.require_servers({node.name: server_of(node).adopt or "" for node in reports.importing})
 
 
 class OpenStack(PlatformModule):

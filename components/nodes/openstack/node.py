@@ -11,7 +11,7 @@ from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Path
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
-from ..direct import with_direct_change
+from ..hooks import with_direct_change
 from .deployed import DeployedServer
 from .platform import Platform
 from .provider import server_of, settings_of

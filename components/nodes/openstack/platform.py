@@ -11,18 +11,13 @@ from talos_stacks.topology import Node, Topology
 
 from ...outputs.unknown import hide_substitutes
 from ..base import PlatformArgs, image_timeouts
-from . import guest_agent
-from .api_endpoint import create_api_endpoint
-from .changes import describe_unapplied
+from . import changes
+from .changes import check_previous_gateway, describe_unapplied, gateway_outputs
 from .deployed import DeployedResources
-from .downloads import download_folder
-from .fault import fault_hook
-from .gateway import check_previous_gateway, gateway_outputs
-from .network import get_or_create_network
+from .network import create_api_endpoint, create_security_groups, get_or_create_network
 from .preflight import Preflight
-from .provider import provider, settings_of
-from .queries import Queries
-from .security import create_security_groups
+from .provider import download_folder, provider, settings_of
+from .queries import Queries, fault_hook
 
 
 class Platform(pulumi.ComponentResource):
@@ -43,7 +38,7 @@ class Platform(pulumi.ComponentResource):
         preflight = Preflight(topology, args.config, self.deployed, self.provider, self._queries, self._disk_image)
         preflight.check(args.replaced)
         check_previous_gateway(topology, args.state, self._queries)
-        guest_agent.check_guest_agent(topology, args.state, self._queries)
+        changes.check_guest_agent(topology, args.state, self._queries)
         for warning in describe_unapplied(topology, self.deployed):
             pulumi.log.warn(str(warning))
         self._child = child = pulumi.ResourceOptions(parent=self, provider=self.provider)
@@ -126,7 +121,7 @@ def _server_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[
 
 def _image_properties(topology: Topology, node: Node) -> Mapping[str, str]:
     """Return the image properties for Nova. Talos boots with BIOS too, except with Secure Boot and on ARM."""
-    agent = {guest_agent.PROPERTY: "yes"} if topology.image_of(node).has(guest_agent.EXTENSION) else {}
+    agent = {changes.PROPERTY: "yes"} if topology.image_of(node).has(changes.EXTENSION) else {}
     if topology.image_of(node).secure_boot:
         return {**agent, "hw_firmware_type": "uefi", "hw_machine_type": "q35", "os_secure_boot": "required"}
     return {**agent, "hw_firmware_type": "uefi"} if topology.architecture_of(node) == "arm64" else agent

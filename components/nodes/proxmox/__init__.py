@@ -5,14 +5,12 @@ from typing import ClassVar
 from talos_stacks.topology.platforms.proxmox import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
-from .changes import check_changes
+from .changes import check_changes, disks, rewires
 from .deployed import nodes_with_data_disks, replaced_nodes
-from .networks import rewires
 from .node import Node
 from .outage import find_outage
 from .platform import Platform
 from .provider import environment
-from .sizes import disks
 
 
 class Proxmox(PlatformModule):

@@ -1,17 +1,24 @@
-"""The rules for changes to a deployed stack."""
+"""What the stack file changes in the deployed VMs, and the rules for those changes.
+
+Proxmox VE moves the device while the VM runs, and takes its link down meanwhile (``vmconfig_update_net`` in
+qemu-server). Unlike a change of the machine config, nothing reverts one that cuts the node off.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import get_args
 
+import pulumi
+
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.proxmox import has_disk_tags
-from talos_stacks.topology import Topology
+from talos_stacks.state.proxmox import has_disk_tags, owned_disks
+from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
-from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, ScsiController, interface_of
+from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, ScsiController, interface_of, key_of
 
+from ..base import OutputsLookup, ResizableDisk
 from ..imports import is_import_unfinished
-from . import positions
+from . import devices
 from .deployed import deployed_vms
 from .provider import settings_of, vm_of
 
@@ -20,7 +27,7 @@ def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Fin
     """Yield an error for each change that the VMs cannot take, and for a pool that cannot be created."""
     yield from _check_imports(topology, state)
     yield from _check_ephemeral(topology, state)
-    yield from positions.check_changes(topology, state)
+    yield from devices.check_changes(topology, state)
     yield from _check_controllers(topology, state)
     pool = settings_of(topology).pool_of(topology.name)
     if not any(resource.id == pool for resource in StateIndex(state).recorded("PoolLegacy").values()):
@@ -87,3 +94,29 @@ def _check_controllers(topology: Topology, state: Sequence[Resource]) -> Iterato
                 )
                 hint = "set the node's scsiController to virtio-scsi-pci"
                 yield Finding.at((*topology.place_of(node), "volumes", name), NOTHING, message, hint)
+
+
+def rewires(update: pulumi.ResourceHookArgs) -> bool:
+    """Return whether an update attaches an existing network device to another bridge or VLAN."""
+    old, new = ((values or {}).get("networkDevices") or () for values in (update.old_outputs, update.new_inputs))
+    return any(
+        (before.get(key) or None) != (after.get(key) or None)
+        for before, after in zip(old, new, strict=False)
+        for key in ("bridge", "vlanId")
+        if before
+    )
+
+
+def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[ResizableDisk]:
+    """Yield the system disk and the data disks."""
+    vm, outputs = vm_of(node), known("VmLegacy", node.name)
+    vm_id = outputs.get("vmId")
+    if (vm_id, outputs.get("bios")) != (vm.desired_vm_id(vm_id), vm.bios):  # the VM is new or will be replaced
+        return
+    owned = owned_disks(outputs)
+    sizes = {disk.get("interface"): disk.get("size") for disk in owned}
+    location = topology.place_of(node)
+    yield ResizableDisk((*location, "diskSize"), vm.disk_size, owned[0].get("size"))
+    for name, disk in vm.extra_disks.items():
+        volume = f"u-{name}" if name in vm.volumes else "EPHEMERAL"
+        yield ResizableDisk((*location, *key_of(name), "size"), disk.size, sizes.get(interface_of(disk)), volume)

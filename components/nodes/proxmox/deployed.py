@@ -13,7 +13,7 @@ from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL
 
 from ..base import ChangedKey
-from .detached import DETACHED_DISKS
+from .disks import DETACHED_DISKS
 from .provider import vm_of
 
 

@@ -1,13 +1,27 @@
-"""The inputs of a VM whose changes Pulumi ignores. A replacement still gets them as the program declares them."""
+"""What a VM keeps although a new one would differ: ignored inputs, its small drives, raw PCI devices and its UUID.
 
+That stops the VM, so they move only with the system disk. The provider moves one drive after the other. After an
+interruption, the VM alone looks like one whose owner has put them apart, so ``Platform`` stores the moves that begin.
+
+The provider writes all SMBIOS fields at once, and generates a UUID unless it gets one (``vmGetSMBIOS``). The state has
+the UUID only if the VM has another field. Talos derives the disk key ``nodeID`` from the UUID, and a KMS and the CSI
+driver identify the node by it.
+"""
+
+import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
+import pulumi
 import pulumi_proxmoxve as proxmoxve
 
+from talos_stacks.core import tokens
+from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
+from talos_stacks.topology.platforms.proxmox.settings import smbios_serial
 
 from .deployed import DeployedVm
-from .provider import vm_of
+from .provider import settings_of, vm_of
 from .queries import Queries
 
 UNMANAGED_INPUTS = (
@@ -32,6 +46,10 @@ _CLOUD_INIT_CONTENT = (
     *("dns", "interface", "ipConfigs", "type", "upgrade", "userAccount"),
     *(f"{name}DataFileId" for name in ("meta", "network", "user", "vendor")),
 )
+DRIVE_MOVES = "driveMoves"
+"""The output of ``Platform`` that has the result of ``find_drive_moves``."""
+_WRITTEN_FIELDS = ("family", "manufacturer", "product", "serial", "uuid", "version")
+"""The fields that the provider writes. It never writes the SKU."""
 
 
 def ignored_inputs(
@@ -114,3 +132,91 @@ def _small_disks(
         yield from (f"initialization.{name}" for name in (*content, *(() if moves else ["datastoreId"])))
     else:
         yield "initialization"
+
+
+def find_drive_moves(topology: Topology, vms: Mapping[str, DeployedVm], state: Sequence[Resource]) -> list[str]:
+    """Return the nodes whose system disk must move, or whose drives an unfinished move has left apart."""
+    settings = settings_of(topology)
+    begun = StateIndex(state).outputs(tokens.PROXMOX_PLATFORM).get(DRIVE_MOVES) or ()
+    drives = ["efiDisk"] if settings.dhcp else ["efiDisk", "initialization"]
+    names = []
+    for node in map(vm_of, topology.nodes):
+        vm = vms.get(node.name)
+        if vm is None or node.adopt:
+            continue
+        datastore = settings.datastore_of(node)
+        is_apart = any(vm.outputs[name].get("datastoreId") != datastore for name in drives if vm.outputs.get(name))
+        if vm.must_move_to(datastore) or (is_apart and node.name in begun):
+            names.append(node.name)
+    return names
+
+
+async def find_raw_pci(topology: Topology, vms: Mapping[str, DeployedVm], queries: Queries) -> set[str]:
+    """Return the nodes without `pci` whose VM has such devices, and none with a resource mapping."""
+    names = set()
+    for node in map(vm_of, topology.nodes):
+        if node.pci or node.hold:
+            continue
+        if vm := vms.get(node.name):
+            is_mapped = [bool(device.get("mapping")) for device in vm.devices("hostpcis")]
+        else:
+            is_mapped = await _query(node, queries) if node.adopt else []
+        if is_mapped and not any(is_mapped):
+            names.add(node.name)
+    return names
+
+
+async def _query(node: ProxmoxNode, queries: Queries) -> list[bool]:
+    """Return whether each PCI device of a VM to import has a mapping."""
+    vm = (await queries.observations.first(node.vm_id)).vm
+    config = vm.next_config if vm else {}
+    return ["mapping=" in value for key, value in config.items() if re.fullmatch(r"hostpci\d+", key)]
+
+
+@dataclass(frozen=True)
+class Smbios:
+    """The SMBIOS settings of a VM whose serial number the stack file decides."""
+
+    inputs: proxmoxve.VmLegacySmbiosArgs
+    is_managed: bool
+    """Whether the VM is new or is to change. Otherwise, only its replacement gets the inputs."""
+
+
+async def find_smbios(topology: Topology, vms: Mapping[str, DeployedVm], queries: Queries) -> dict[str, Smbios]:
+    """Return the settings by node name. Raises ``pulumi.RunError`` if a VM that is to change has an unknown UUID."""
+    found = {}
+    for node in map(vm_of, topology.nodes):
+        has_serial, vm = settings_of(topology).has_smbios_serial(node), vms.get(node.name)
+        if has_serial is None or node.hold:
+            continue
+        serial = smbios_serial(node.name, node.desired_vm_id(vm.vm_id if vm else None)) if has_serial else ""
+        if vm is None and node.adopt:
+            fields = await _read_fields(node, node.vm_id, queries)
+            must_change = fields.get("serial", "") != serial
+        elif vm and not vm.is_replaced_by(node) and _serial_of(vm) != serial:
+            fields = await _read_fields(node, vm.vm_id, queries)
+            must_change = True
+        else:
+            fields = {}
+            must_change = False
+        if must_change:
+            found[node.name] = Smbios(proxmoxve.VmLegacySmbiosArgs(**{**fields, "serial": serial}), is_managed=True)
+        elif serial:
+            found[node.name] = Smbios(proxmoxve.VmLegacySmbiosArgs(serial=serial), vm is None and not node.adopt)
+    return found
+
+
+def _serial_of(vm: DeployedVm) -> str:
+    return str((vm.outputs.get("smbios") or {}).get("serial") or "")
+
+
+async def _read_fields(node: ProxmoxNode, vm_id: int, queries: Queries) -> dict[str, str]:
+    observation = await queries.observations.first(vm_id)
+    if observation.error:
+        raise pulumi.RunError(f"smbiosSerial: cannot be applied to {node.name}: {observation.error}")
+    if observation.vm is None or not observation.vm.uuid:
+        raise pulumi.RunError(
+            f"smbiosSerial: cannot be applied to {node.name}, because the UUID of VM {vm_id} is unknown and must not"
+            f" change; make sure that the token can read `smbios1` in `qm config {vm_id}`, or remove the key"
+        )
+    return {name: value for name, value in observation.vm.smbios.items() if name in _WRITTEN_FIELDS}

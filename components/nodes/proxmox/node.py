@@ -10,8 +10,8 @@ from talos_stacks.topology.platforms.proxmox.settings import vm_tags
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, ReplacementRejected
 from . import devices
+from .devices import input_keys
 from .ignored import ignored_inputs
-from .keys import input_keys
 from .migrations import DEFAULT_MIGRATION_SECONDS, MIGRATION_INPUTS
 from .platform import Platform
 from .provider import settings_of, vm_of

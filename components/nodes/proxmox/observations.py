@@ -1,4 +1,4 @@
-"""Read each VM once for all checks of an update, and again before a step changes it."""
+"""Read each VM once for all checks of an update, and again around a step that changes, stops or starts it."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
@@ -15,6 +15,8 @@ _BRIEF_TASKS = frozenset({"hastart", "hastop", "qmconfig", "qmstart", "qmstop", 
 """The tasks that take seconds, such as the one with which a CSI driver attaches a volume."""
 _SETTLE_POLLS = 30
 POLL_INTERVAL = 1.0  # seconds
+_SHUTDOWN_SECONDS = 180
+"""How long a guest may take to shut down before its power is cut. Its node is drained by then, or does not answer."""
 
 
 @dataclass(frozen=True)
@@ -74,3 +76,15 @@ class Observations:
                 return Observation(guest, await observe_vm(client, guest["node"], vm_id))
             except ProxmoxError as error:
                 return Observation(guest, error=str(error), is_unanswered=error.is_unanswered)
+
+
+async def stop_vm(client: Client, vm: ObservedVm) -> None:
+    """Shut a VM down, and cut its power if the guest does not react. Raises ProxmoxError."""
+    await client.switch_power(
+        vm.host, vm.vm_id, "shutdown", POLL_INTERVAL, forceStop="1", timeout=str(_SHUTDOWN_SECONDS)
+    )
+
+
+async def start_vm(client: Client, vm: ObservedVm) -> None:
+    """Start a VM. Raises ProxmoxError."""
+    await client.switch_power(vm.host, vm.vm_id, "start", POLL_INTERVAL)

@@ -4,7 +4,8 @@ Proxmox VE passes every request about a VM or a file on to its host, so nothing 
 A node on such a host is held, unless the stack file replaces or retires it. Then its VM is given up.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import count
 from typing import Any
 
@@ -12,8 +13,15 @@ import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError
 from talos_stacks.findings import Finding, Location, join_names
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.members import EtcdCluster
+from talos_stacks.lifecycle.health.polling import NODE_PROBE
+from talos_stacks.lifecycle.health.quorum import majority
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.platforms.proxmox.checks import keeping_hint
 from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.host_outage import MANUAL, HostOutage, stale_vms
 from talos_stacks.state.proxmox import stale_uuids
 from talos_stacks.topology import ProxmoxNode
@@ -21,13 +29,50 @@ from talos_stacks.topology import ProxmoxNode
 from ...runtime.registry import current_program
 from ..base import OutageArgs
 from .deployed import deployed_vms
-from .etcd_votes import Votes, count_votes
 from .provider import settings_of, vm_of
 from .queries import open_client
 from .stale import StaleVms, describe_fence, fence_command, handle_stale_vms
 
 _ETCD_MANUAL = "docs/how-to/restore-etcd.md"
 _NO_QUORUM_HINT = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
+
+
+@dataclass(frozen=True)
+class Votes:
+    """The etcd members, by node name. The default stands for an outage that affects none."""
+
+    lost: Sequence[str] = ()
+    """The members on offline hosts."""
+    remaining: Sequence[str] = ()
+    has_quorum: bool = True
+
+
+async def count_votes(deployed: DeployedState, offline: Collection[str]) -> Votes:
+    """Return the votes while the ``offline`` nodes are down.
+
+    The state decides only if etcd does not answer, because a restore removes members that the state still has.
+    """
+    joined = deployed.memberships - deployed.replaced_nodes
+    control_planes = {name for name in joined if deployed.role_of(name) == "controlplane"}
+    if control_planes.isdisjoint(offline):
+        return Votes()
+    voters = {*control_planes, *deployed.remaining_kubeadm_control_planes}
+    can_serve = deployed.is_bootstrapped
+    if deployed.talos_cas and not deployed.remaining_kubeadm_control_planes and not control_planes.issubset(offline):
+        cluster = await _query(deployed, sorted(control_planes))
+        if cluster.has_quorum is not None:
+            can_serve = cluster.has_quorum
+        if cluster.members:
+            voters = {member.name for member in cluster.voters}
+    remaining = sorted(voters.difference(offline))
+    has_quorum = can_serve and len(remaining) >= majority(len(voters))
+    return Votes(sorted(voters.intersection(offline)), remaining, has_quorum)
+
+
+async def _query(deployed: DeployedState, names: Sequence[str]) -> EtcdCluster:
+    control_planes = [NodeRef(name, deployed.locations[name]) for name in names]
+    async with NODE_PROBE.client_pool(admin_candidates(deployed)[0]) as client_pool:
+        return EtcdCluster.of(await etcd.views(client_pool, control_planes))
 
 
 async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:

@@ -24,9 +24,7 @@ from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, interface_of, key_of, serial_of
 
 from .deployed import DeployedVm
-from .detached import DetachedDisks
-from .disk_tags import WantedDisk
-from .drives import DriveChanges, taken_slots
+from .disks import DetachedDisks, DriveChanges, WantedDisk, taken_slots
 from .identity import identity_problem
 from .provider import settings_of, vm_of
 from .queries import Queries, warn_without_token

@@ -1,4 +1,4 @@
-"""The VMs that earlier updates gave up. Each still has its node's address, certificates and etcd data.
+"""The VMs that updates have given up. Each still has its node's address, certificates and etcd data.
 
 The API cannot change such a VM while its host is offline: its configuration, its lock and its firewall options all have
 ``proxyto => 'node'``. Firewall rules do not, but apply only where the firewall is on already. ``startall`` would skip
@@ -19,8 +19,13 @@ from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm, observe_vm
 from talos_stacks.platforms.proxmox.checks import removal_command
 from talos_stacks.platforms.proxmox.guests import Guest, VmIdentity
+from talos_stacks.state import StateIndex
+from talos_stacks.state.proxmox import stale_uuids
 
+from ..base import PlatformArgs
 from .observations import POLL_INTERVAL
+from .provider import settings_of
+from .queries import open_client
 
 
 @dataclass
@@ -105,3 +110,47 @@ async def _report(client: Client, name: str, vm: ObservedVm, *, must_stop: bool)
         except ProxmoxError as error:
             raise pulumi.RunError(f"{subject}. It cannot be stopped: {error}; {removal}") from None
         pulumi.log.warn(f"{subject}. It is now stopped, and no longer starts at boot; {removal}")
+
+
+class ReturningHosts:
+    """Asks for the host of a rebuilt node's old VM again, before and after the new VM is created."""
+
+    def __init__(self, args: PlatformArgs) -> None:
+        self._args = args
+        state = StateIndex(args.state)
+        self._pool = state.outputs("PoolLegacy").get("poolId")
+        self._uuids = stale_uuids(state, args.outage.stale_vms)
+        self._old_vms: dict[int, str] = {}
+        for vm_id, name in args.outage.stale_vms.items():
+            if name in args.outage.given_up or name not in state.machines:
+                self._old_vms[int(vm_id)] = name
+
+    def hooks(self, name: str, others: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
+        """Return the hooks of a node's VM. The creation can take minutes, so the host is also checked afterward."""
+        if name not in self._old_vms.values():
+            return others
+        hook = pulumi.ResourceHook(f"stop the old VM of {name}", self._stop_old_vms)
+        return pulumi.ResourceHookBinding.merge(
+            others, pulumi.ResourceHookBinding(before_create=[hook], after_create=[hook])
+        )
+
+    async def _stop_old_vms(self, args: pulumi.ResourceHookArgs) -> None:
+        client = await open_client(settings_of(self._args.topology), self._args.config, self._args.state)
+        if client is None:  # Without a token, no update gives up a VM.
+            return
+        try:
+            async with client:
+                hosts, guests = await client.hosts(), await client.guests()
+                returned = {
+                    vm_id: name
+                    for vm_id, name in self._old_vms.items()
+                    if name == args.name and vm_id in guests and hosts.get(guests[vm_id]["node"])
+                }
+                await handle_stale_vms(
+                    client, returned, guests, self._pool, lambda _: False, uuids=self._uuids, stops_all=True
+                )
+        except ProxmoxError as error:
+            raise pulumi.RunError(
+                f"{args.name}: its rebuild has stopped, because its old VM may run again with the same address:"
+                f" {error}; run `talos-stacks up` again once Proxmox VE answers"
+            ) from None

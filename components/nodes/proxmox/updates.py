@@ -9,14 +9,13 @@ from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.findings import join_names
 
-from ..direct import run_error_hooks
+from ..hooks import run_error_hooks
 from .deployed import DeployedVm
-from .obstacles import find_obstacles, obstacles_to_start, ongoing_work, unusable_observation
-from .power import start_vm, stop_vm
+from .observations import start_vm, stop_vm
+from .obstacles import VmChange, find_obstacles, obstacles_to_start, ongoing_work, unusable_observation
 from .provider import API_TOKEN
 from .queries import Queries, warn_without_token
 from .shared_vms import SharedVms
-from .vm_change import VmChange
 
 
 class VmUpdates:

@@ -1,18 +1,25 @@
-"""Scaleway Instances in a private network that boot a disk image from the Image Factory (ADR 46)."""
+"""Scaleway Instances in a private network that boot a disk image from the Image Factory (ADR 46).
+
+Check that each Instance of an import is the one that its node runs on (ADR 76).
+"""
 
 from typing import ClassVar
 
 from talos_stacks.topology.platforms.scaleway import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
-from .changes import check_changes, replaced_nodes
-from .identity import identify
-from .node import Node
+from ..machine_reports import MachineReports
+from .changes import check_changes, disks, replaced_nodes
+from .node import Node, changes_only_user_data
+from .placement import read_boot_images
 from .platform import Platform
-from .provider import environment, lifecycle_secrets
-from .sizes import disks
-from .user_data import changes_only_user_data
-from .zones import read_boot_images
+from .provider import environment, instance_of, lifecycle_secrets
+
+
+async def identify(_: object, reports: MachineReports) -> None:
+    """Raise ``pulumi.RunError`` for a wrong Instance. Its metadata has its ID, which Scaleway's CSI driver uses too."""
+    adopted = {node.name: instance_of(node).adopt for node in reports.importing}
+    await reports.require_servers({name: adopt.id for name, adopt in adopted.items() if adopt})
 
 
 class Scaleway(PlatformModule):

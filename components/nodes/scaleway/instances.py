@@ -17,11 +17,10 @@ from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.state.inputs import disk_revision
 from talos_stacks.topology import ScalewayNode, Topology
 
-from ..rejections import unreadable_machine
-from .attachments import names_by_id, plan_attachments
-from .deployed import Deployed
+from ..hooks import unreadable_machine
+from .changes import GB
+from .deployed import Deployed, names_by_id, plan_attachments
 from .provider import LOOKUP_TIMEOUT, instance_of, settings_of
-from .sizes import GB
 
 T = TypeVar("T")
 

@@ -1,6 +1,10 @@
-"""One Scaleway Instance with its private NIC, address and volumes."""
+"""One Scaleway Instance with its private NIC, address, volumes and user data.
+
+The user data of an Instance, which Talos reads whenever it boots without a machine config (ADR 77).
+"""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 
 import pulumi
@@ -8,21 +12,27 @@ from pulumiverse_scaleway import block, instance
 
 from talos_stacks.core import tokens
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.firewall import maintenance_config
 from talos_stacks.platforms.scaleway.network_users import CLUSTER_TAG, tags_for_stack
 from talos_stacks.state.inputs import DISK_REVISION, disk_revision
+from talos_stacks.topology import ScalewayNode, Topology
 from talos_stacks.topology.platforms.scaleway.settings import BlockVolume, volume_entries
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
-from ..direct import with_direct_change
+from ..hooks import changed_inputs, with_direct_change
 from ..imports import prepend_hook
-from . import user_data
-from .attachments import plan_attachments
-from .deployed import Outputs
-from .ephemeral import ephemeral_name
+from .changes import ephemeral_name
+from .deployed import Outputs, plan_attachments
+from .network import create_port_forwards
 from .platform import Platform
-from .port_forwards import create_port_forwards
 from .provider import instance_of, settings_of
 
+INPUT = "userData"
+_KEY = "cloud-init"
+"""The key that Talos reads. The provider's input ``cloudInit`` sets it too, but cannot update it."""
+_WRITTEN_BY_INSTANCE = "ssh-host-fingerprints"
+_MARK = "# Managed by talos-stacks\n"
+_IGNORED_ON_NOCLOUD = "#cloud-config\n"
 _SERVER_KEYS: Mapping[str, Path] = {
     "additionalVolumeIds": ("volumes",),
     "rootVolume": ("rootVolume",),
@@ -34,6 +44,61 @@ _VOLUME_KEYS: Mapping[str, Path] = {"iops": ("iops",), "sizeInGb": ("size",)}
 _SET_ELSEWHERE = ("adminPasswordEncryptionSshKeyId", "enableDynamicIp", "ipId", "ipIds", "protected", "rootVolume.boot")
 """The inputs that no stack file key sets. The provider would reset them after a refresh or an import: it would remove
 the protection of a running Instance, and detach its public addresses."""
+
+
+@dataclass(frozen=True)
+class UserData:
+    """The user data for a new Instance, and whether an existing Instance gets it too."""
+
+    values: dict[str, str] | None
+    is_updated: bool
+
+
+def plan_user_data(topology: Topology, node: ScalewayNode, server: Outputs | None, *, is_blank: bool) -> UserData:
+    """Return a node's user data, and warn if it will not take effect. ``server`` is its Instance in the state."""
+    stored = dict((server or {}).get(INPUT) or {})
+    stored.pop(_WRITTEN_BY_INSTANCE, None)
+    is_ours = _MARK in stored.get(_KEY, "")
+    text = _text(topology, node, replaces_own=is_ours)
+    if text is None:
+        return UserData(None, is_updated=False)
+    # An update deletes all other keys, and a previous tool may have left something there that its owner needs.
+    has_other_data = bool(stored) and not (is_ours and len(stored) == 1)
+    is_updated = not (node.adopt or has_other_data)
+    is_outdated = server is not None and stored.get(_KEY) != text
+    if is_outdated and has_other_data and not node.adopt:
+        pulumi.log.warn(
+            f"{node.name}: its Instance has user data from elsewhere, which is left alone, so firewall.talosApi and"
+            " platform.bootImage are not in it when the node is reset; delete that user data at Scaleway, and run"
+            " `talos-stacks up --refresh`"
+        )
+    elif is_outdated and is_blank:
+        pulumi.log.warn(
+            f"{node.name}: has no config yet, and keeps the user data that it booted with, including the rule for"
+            f" firewall.talosApi; if it does not answer, run `talos-stacks replace {node.name}`, or destroy a stack"
+            " that has no cluster yet"
+        )
+    return UserData({_KEY: text}, is_updated)
+
+
+def changes_only_user_data(update: pulumi.ResourceHookArgs) -> bool:
+    """Return whether an Instance's update sets its user data and nothing else."""
+    return {path[0] for path, _, _ in changed_inputs(update)} == {INPUT}
+
+
+def _text(topology: Topology, node: ScalewayNode, *, replaces_own: bool) -> str | None:
+    """Return the value of the key that Talos reads, or None if the Instance needs none.
+
+    Each value is valid for both images, because an Instance changes its image only at its next Talos upgrade.
+    """
+    text = _MARK + maintenance_config(topology, node)
+    if topology.firewall:
+        return text
+    if topology.talos_platform_of(node) == "nocloud":
+        # This image takes an empty file for an invalid config, and then never reaches maintenance mode.
+        return _IGNORED_ON_NOCLOUD + text
+    # The provider keeps user data that the program no longer sets, so an earlier rule must be overwritten.
+    return text if replaces_own else None
 
 
 class Node(NodeComponent):
@@ -66,9 +131,9 @@ class Node(NodeComponent):
         attachments = plan_attachments(args.topology, node, deployed)
         ignored = ["image", "placementGroupId", "cloudInit", *_SET_ELSEWHERE]
         is_blank = args.blank_machine is not None
-        data = user_data.plan_user_data(args.topology, node, deployed.servers.get(self._name), is_blank=is_blank)
+        data = plan_user_data(args.topology, node, deployed.servers.get(self._name), is_blank=is_blank)
         if not data.is_updated:
-            ignored.append(user_data.INPUT)
+            ignored.append(INPUT)
         if is_blank and deployed.boots_another_platform(args.topology, self._name):
             pulumi.log.warn(
                 f"platform.bootImage: {self._name} has no config yet, and keeps the image that it was created from;"

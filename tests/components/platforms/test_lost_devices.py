@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 from talos_stacks.components.nodes.openstack import queries as openstack
-from talos_stacks.components.nodes.proxmox import lost_devices as proxmox
+from talos_stacks.components.nodes.proxmox import comparison as proxmox
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.simulator.cloud import scaleway as scaleway_objects

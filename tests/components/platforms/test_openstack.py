@@ -10,8 +10,7 @@ from unittest.mock import AsyncMock
 import httpx
 import pulumi
 import pytest
-from talos_stacks.components.nodes.openstack.gateway import gateway_outputs
-from talos_stacks.components.nodes.openstack.guest_agent import PROPERTY
+from talos_stacks.components.nodes.openstack.changes import PROPERTY, gateway_outputs
 
 from talos_stacks.clients.openstack import CloudError, FloatingIp, ForwardingRule, Session, UnusableError
 from talos_stacks.core import tokens

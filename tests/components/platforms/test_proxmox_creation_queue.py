@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.nodes.proxmox.creation_queue import CreationQueue
+from talos_stacks.components.nodes.proxmox.platform import CreationQueue
 
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster

@@ -4,12 +4,11 @@ import asyncio
 
 import pulumi
 import pytest
-from talos_stacks.components.nodes.proxmox.migration_facts import read_facts
-from talos_stacks.components.nodes.proxmox.migration_rules import obstacles, reasons_to_stop
 
 from talos_stacks.clients.proxmox import Client
 from talos_stacks.clients.proxmox_vm import observe_vm
 from talos_stacks.core import tokens
+from talos_stacks.platforms.proxmox.migration_rules import obstacles, read_facts, reasons_to_stop
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state.proxmox import MIGRATE
 from tests.components.platforms import proxmox as support

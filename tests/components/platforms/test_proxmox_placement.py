@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pulumi
 import pytest
 import yaml
-from talos_stacks.components.nodes.proxmox.networks import rewires
+from talos_stacks.components.nodes.proxmox.changes import rewires
 
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.proxmoxve.volumes import with_pending

@@ -5,9 +5,9 @@ import re
 import pulumi
 import pytest
 from talos_stacks.components.nodes.proxmox import observations
+from talos_stacks.components.nodes.proxmox.obstacles import VmChange
 from talos_stacks.components.nodes.proxmox.preflight import Preflight, QueryError
 from talos_stacks.components.nodes.proxmox.updates import VmUpdates
-from talos_stacks.components.nodes.proxmox.vm_change import VmChange
 
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm

@@ -1,5 +1,5 @@
 equivalent:
-  components/nodes/erasures.py:
+  components/nodes/guards.py:
     '__init__ always unconfirmed': It only saves reading Pulumi's options; an empty list is replaced by an empty list.
   talos_stacks/cli/commands/up/confirmation.py:
     'show_plans always plan.changes': Only `up --all` calls it, which previews every stack. The check narrows the type.

@@ -1,22 +1,32 @@
-"""Let only the user replace a running machine: by the stack file, or with ``pulumi up --replace`` (ADR 61).
+"""Stop a replacement or deletion that the user has not asked for, and a change that the platform would reject.
 
 The resources of a machine are deleted first only if the user asks for that node. Any other replacement would create
 first, and so starts with a ``before_create`` hook, which stops it while the node is still untouched.
+
+Let only the user replace a running machine: by the stack file, or with ``pulumi up --replace`` (ADR 61).
+
+A program has no hook before a deletion (ADR 61). So a replacement is made to create first, where a hook stops it. And
+Pulumi deletes what the program has not registered only if the program succeeds.
 """
 
+import asyncio
 import shlex
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import pulumi
 
 from talos_stacks.core import tokens
+from talos_stacks.engine.invocation import is_partial_update, option_values
 from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
 from talos_stacks.findings import join_names
-from talos_stacks.state import Resource, StateIndex, StateResource, reveal
+from talos_stacks.state import Resource, StateIndex, StateResource, reveal, urn_type
+from talos_stacks.state.erasures import describe_unconfirmed, has_storage, may_erase, storage_key
 from talos_stacks.state.inputs import DEFAULTS, diff_inputs
+from talos_stacks.state.scaleway import successor_name
 
-from .rejections import Rejections
+from .base import PlatformModule
+from .hooks import Rejections
 
 _MANUAL = "docs/reference/errors.md#a-provider-wants-to-replace-a-machine"
 
@@ -158,3 +168,109 @@ def _differing_inputs(resource: StateResource, inputs: Mapping[str, Any], ignore
     paths += [name for name in unset if bool(outputs.get(name)) != bool(inputs.get(name))]
     prefixes = tuple(f"{path.replace('[', '.').replace(']', '')}." for path in ignored)
     return sorted([path for path in paths if not f"{path}.".startswith(prefixes)] or paths)
+
+
+class ErasureGuard:
+    """Guards the VMs and volumes in the state that the user has not agreed to lose."""
+
+    def __init__(self, state: Sequence[Resource], guarded: Sequence[StateResource] = ()) -> None:
+        """``guarded`` has the resources of ``GuardedData``. No confirmation of a plan lets an update delete those."""
+        self._guarded = {item.urn for item in guarded}
+        self._state = StateIndex(state)
+        self._storage = [item for item in self._state if has_storage(item)]
+        self._registered: set[tuple[str, str]] = set()
+        unconfirmed = [item for item in self._storage if item.exists and not may_erase(storage_key(item))]
+        if unconfirmed and option_values("--plan"):  # Pulumi enforces a saved plan, and rejects other resource options
+            unconfirmed = []
+        self._unconfirmed = {(item.type, item.name): item for item in unconfirmed}
+        live = {item.urn: item for item in self._state if item.exists}
+        sources = with_sources([item.urn for item in unconfirmed], live)
+        self._sources = {(item.type, item.name) for item in sources if not has_storage(item)}
+        """The resources that would take an unconfirmed one with them if they were deleted first."""
+        self._hooks = [pulumi.ResourceHook("erasure check", self._reject_replacement)] if unconfirmed else []
+
+    def transform(self, args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
+        """Note a registration, and make an unconfirmed replacement fail before it deletes anything."""
+        key = (args.type_, args.name)
+        self._registered.add(key)
+        if key not in self._unconfirmed and key not in self._sources:
+            return None
+        options = pulumi.ResourceOptions.merge(args.opts, pulumi.ResourceOptions(delete_before_replace=False))
+        if key in self._unconfirmed:
+            guard = pulumi.ResourceHookBinding(before_create=[*self._hooks])
+            options.hooks = pulumi.ResourceHookBinding.merge(guard, args.opts.hooks)
+        return pulumi.ResourceTransformationResult(args.props, options)
+
+    def check_deletions(self) -> None:
+        """Raise ``pulumi.RunError`` if Pulumi would delete a guarded resource. Call this once all are registered."""
+        errors = list(dict.fromkeys(self._deletion_errors()))
+        if errors and not is_partial_update(pulumi.get_stack()):
+            raise pulumi.RunError("\n".join(errors))
+
+    def _deletion_errors(self) -> Iterator[str]:
+        is_first_update = not self._state.only(tokens.KUBECONFIG)
+        for item in self._storage:
+            if item.exists and (item.type, item.name) in self._registered:
+                continue
+            if item.is_protected and is_first_update:
+                urn = item.urn if (urn_type(item.parent), item.node_name) in self._registered else item.parent
+                command = f"talos-stacks pulumi state delete {shlex.quote(urn)} --force --target-dependents"
+                yield (
+                    f"{_describe(item)} is in the state, but no longer in the stack file; restore its entry, or leave"
+                    f" it as it is and remove it from the state with `{command} --stack {pulumi.get_stack()}`"
+                )
+            elif item.exists and item.urn in self._guarded and not self._has_successor(item):
+                yield (
+                    f"{_describe(item)} was not deleted, because it may hold data; restore its entry in the stack file,"
+                    " and to delete the node with its volumes, set `retire: true` there"
+                )
+            elif not may_erase(storage_key(item)):
+                yield describe_unconfirmed(_describe(item), "deleted")
+
+    def _has_successor(self, resource: StateResource) -> bool:
+        """A new Scaleway Instance gets the next generation of its volume for /var."""
+        return resource.is_volume and (resource.type, successor_name(resource)) in self._registered
+
+    async def _reject_replacement(self, args: pulumi.ResourceHookArgs) -> None:
+        raise pulumi.RunError(describe_unconfirmed(_describe(self._unconfirmed[args.type, args.name]), "replaced"))
+
+
+def _describe(resource: StateResource) -> str:
+    kind = f"volume {resource.name}" if resource.is_volume else "VM"
+    return f"{resource.node_name}: its {kind} with the ID {resource.id}"
+
+
+class ObstacleCheck:
+    """Checks updates and deletions of machines. It checks nothing on a platform that cannot be queried."""
+
+    def __init__(self, module: PlatformModule, platform: pulumi.ComponentResource) -> None:
+        """``platform`` is the module's ``Platform`` component."""
+        self._module, self._platform = module, platform
+        self.rejections = Rejections("these machines cannot be changed, so their nodes were left as they are:")
+        options = pulumi.ResourceHookOptions(on_dry_run=True)
+        self.hook = pulumi.ResourceHook("platform preflight", self.check_update, options)
+
+    async def check_update(self, update: pulumi.ResourceHookArgs) -> None:
+        """Reject an update that the platform would not accept, or that would detach a disk."""
+        self.rejections.reject(await self._errors(update.name, update))
+
+    async def to_deletion(self, names: Iterable[str]) -> list[str]:
+        """Return why the platform would not delete the machines of these nodes."""
+        errors = await asyncio.gather(*(self._errors(name, None) for name in sorted(names)))
+        return [error for group in errors for error in group]
+
+    async def is_running(self, name: str) -> bool | None:
+        """Return whether the platform reports a node's machine as running, or None if that is unknown."""
+        return await self._module.is_running(self._platform, name)
+
+    async def is_kept_running(self, name: str) -> bool:
+        """Return whether the platform would start a node's machine again after Talos has shut down."""
+        return await self._module.is_kept_running(self._platform, name)
+
+    async def confirm_update(self, name: str) -> None:
+        """Raise ``pulumi.RunError`` if the platform does not show what the provider has done to a node's machine."""
+        if problem := await self._module.unconfirmed_change(self._platform, name):
+            raise pulumi.RunError(f"{name}: {problem}")
+
+    async def _errors(self, name: str, update: pulumi.ResourceHookArgs | None) -> list[str]:
+        return [f"{name} {reason}" for reason in await self._module.obstacles(self._platform, name, update)]
