@@ -4,20 +4,20 @@ from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values
 from talos_stacks.engine.plugin.resources.manifests import diff_by_path
-from talos_stacks.lifecycle.manifests import spec
+from talos_stacks.lifecycle.manifests import spec as manifests_spec
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests
 
 
 class BootstrapManifestsResource(Resource):
     """The objects of the charts and folders in ``manifests.bootstrapOnly``."""
 
-    failures = staticmethod(spec.bootstrap_failures)
+    failures = staticmethod(manifests_spec.bootstrap_failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report changed names. The objects are compared only until the cluster's first update has finished."""
-        diffs = spec.changes({"names": state.get("names")}, {"names": inputs.get("names")})
+        diffs = manifests_spec.changes({"names": state.get("names")}, {"names": inputs.get("names")})
         if inputs.get("isNew") is True:
-            diffs |= spec.changed_entries(state, inputs, "manifests")
+            diffs |= manifests_spec.changed_entries(state, inputs, "manifests")
         return diff_by_path(diffs)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:

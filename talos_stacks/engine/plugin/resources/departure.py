@@ -7,7 +7,7 @@ from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
-from talos_stacks.lifecycle.kubeadm_removal import spec
+from talos_stacks.lifecycle.kubeadm_removal import spec as kubeadm_spec
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
 from talos_stacks.state.properties import BACK
@@ -16,7 +16,7 @@ from talos_stacks.state.properties import BACK
 class DepartureResource(Resource):
     """Records that a kubeadm machine was removed. Changing its inputs afterwards has no effect."""
 
-    failures = staticmethod(spec.failures)
+    failures = staticmethod(kubeadm_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace the resource, which repeats the removal, if a refresh found the machine running again."""

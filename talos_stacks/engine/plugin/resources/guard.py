@@ -3,17 +3,17 @@
 from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
-from talos_stacks.lifecycle.foundation_guard import spec
+from talos_stacks.lifecycle.foundation_guard import spec as guard_spec
 
 
 class GuardResource(Resource):
     """Holds a foundation's network and gateway. It depends on the whole foundation, so it is deleted first."""
 
-    failures = staticmethod(spec.failures)
+    failures = staticmethod(guard_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report a network or gateway that was added, replaced or removed."""
-        return difference(spec.changed(state, inputs))
+        return difference(guard_spec.changed(state, inputs))
 
     async def delete(self, state: Values, call: Call) -> None:
         """Fail if a cluster has addresses in the network."""

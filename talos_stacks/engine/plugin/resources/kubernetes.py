@@ -5,18 +5,18 @@ from dataclasses import replace
 from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
-from talos_stacks.lifecycle.kubernetes_upgrade import spec
+from talos_stacks.lifecycle.kubernetes_upgrade import spec as kubernetes_spec
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget
 
 
 class KubernetesResource(Resource):
     """The images of the Kubernetes components on each node."""
 
-    failures = staticmethod(spec.failures)
+    failures = staticmethod(kubernetes_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Compare the version and the images with the state."""
-        return difference(spec.changed(state, inputs))
+        return difference(kubernetes_spec.changed(state, inputs))
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Adopt an existing cluster, and upgrade it if it has other images."""

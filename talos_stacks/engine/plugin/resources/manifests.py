@@ -3,13 +3,13 @@
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values
-from talos_stacks.lifecycle.manifests import spec
+from talos_stacks.lifecycle.manifests import spec as manifests_spec
 from talos_stacks.lifecycle.manifests.spec import Manifests
 
 _DIFF_KINDS = {
-    spec.ADDED: PropertyDiffKind.ADD,
-    spec.CHANGED: PropertyDiffKind.UPDATE,
-    spec.REMOVED: PropertyDiffKind.DELETE,
+    manifests_spec.ADDED: PropertyDiffKind.ADD,
+    manifests_spec.CHANGED: PropertyDiffKind.UPDATE,
+    manifests_spec.REMOVED: PropertyDiffKind.DELETE,
 }
 
 
@@ -26,11 +26,11 @@ class ManifestsResource(Resource):
     The ``drift`` output lists, by object, what a refresh or the creation found for the next update to change.
     """
 
-    failures = staticmethod(spec.failures)
+    failures = staticmethod(manifests_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report each changed manifest, and any stored drift."""
-        return diff_by_path(spec.changed(state, inputs))
+        return diff_by_path(manifests_spec.changed(state, inputs))
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Sync an existing cluster without pruning. In a new cluster, Talos creates the objects itself."""

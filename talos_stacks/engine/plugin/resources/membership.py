@@ -12,7 +12,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.node.spec import HOLD
-from talos_stacks.lifecycle.node_removal import spec
+from talos_stacks.lifecycle.node_removal import spec as removal_spec
 from talos_stacks.lifecycle.node_removal.order import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membership
 from talos_stacks.lifecycle.unknown import UNKNOWN
@@ -38,11 +38,11 @@ class MembershipResource(Resource):
         """Also remember the control planes. Pulumi omits the diff of a Membership whose machine it has replaced."""
         if isinstance(control_planes := inputs.get("controlPlanes"), list):
             self._control_planes = control_planes
-        return spec.failures(inputs)
+        return removal_spec.failures(inputs)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
-        if inputs.get(spec.MACHINE_URN) is UNKNOWN:
+        if inputs.get(removal_spec.MACHINE_URN) is UNKNOWN:
             from talos_stacks.lifecycle.node_removal.order import require_turn  # slow to import
 
             require_turn(state)
@@ -50,8 +50,8 @@ class MembershipResource(Resource):
         adopted = [MACHINE] if inputs.get(MACHINE) and not state.get(MACHINE) else []
         if inputs.get(HOLD):
             return difference(adopted)
-        reasons = spec.replacement_reasons(state, inputs)
-        if not reasons and spec.has_moved(state, inputs):
+        reasons = removal_spec.replacement_reasons(state, inputs)
+        if not reasons and removal_spec.has_moved(state, inputs):
             return difference(["address", *adopted])
         if not reasons and adopted:
             return difference(adopted)

@@ -10,7 +10,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.node.annotations import marker_in
 from talos_stacks.lifecycle.node.spec import HOLD, read_machine
-from talos_stacks.lifecycle.talos_upgrade import spec
+from talos_stacks.lifecycle.talos_upgrade import spec as talos_upgrade_spec
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 class ReleaseResource(Resource):
     """The Talos version and schematic that a node runs."""
 
-    failures = staticmethod(spec.failures)
+    failures = staticmethod(talos_upgrade_spec.failures)
 
     def __init__(self) -> None:
         """The Nodes are listed once, for the refresh of all nodes."""
@@ -28,8 +28,8 @@ class ReleaseResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Compare the inputs with the state, and reject an unsupported upgrade path."""
-        diffs = [] if inputs.get(HOLD) else spec.changed(state, inputs)
-        if diffs and (problem := spec.path_error(state, inputs)):
+        diffs = [] if inputs.get(HOLD) else talos_upgrade_spec.changed(state, inputs)
+        if diffs and (problem := talos_upgrade_spec.path_error(state, inputs)):
             raise OperationError(f"{inputs['node']}: cannot install {inputs['version']}: {problem}")
         return difference(diffs)
 
@@ -60,13 +60,13 @@ class ReleaseResource(Resource):
             )
         nodes = await asyncio.shield(self._nodes)
         if nodes is None:  # without the Nodes, assume that a changed or interrupted upgrade is unfinished
-            is_unfinished = bool(spec.changed(state, live))
-            return {spec.UNFINISHED: is_unfinished or None, **live}
+            is_unfinished = bool(talos_upgrade_spec.changed(state, live))
+            return {talos_upgrade_spec.UNFINISHED: is_unfinished or None, **live}
         node = nodes.get(state["address"])
         # A cordon without the marker may come from a config change, whose fix must not wait for this resource.
         is_unfinished = bool(node and marker_in(node.annotations))
         cordoned = bool(node and node.unschedulable)
-        return {spec.UNFINISHED: is_unfinished or None, "cordoned": cordoned or None, **live}
+        return {talos_upgrade_spec.UNFINISHED: is_unfinished or None, "cordoned": cordoned or None, **live}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node

@@ -4,7 +4,7 @@ from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values
 from talos_stacks.engine.plugin.resources.manifests import diff_by_path
-from talos_stacks.lifecycle.manifests import spec
+from talos_stacks.lifecycle.manifests import spec as manifests_spec
 from talos_stacks.lifecycle.manifests.spec import Secrets
 
 
@@ -14,11 +14,11 @@ class ManifestSecretsResource(Resource):
     The ``drift`` output lists, by Secret, what a refresh or an update left for the next update to change.
     """
 
-    failures = staticmethod(spec.secrets_failures)
+    failures = staticmethod(manifests_spec.secrets_failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report each changed Secret, and any stored drift."""
-        return diff_by_path(spec.changed_entries(state, inputs, "secrets"))
+        return diff_by_path(manifests_spec.changed_entries(state, inputs, "secrets"))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Write the Secrets."""

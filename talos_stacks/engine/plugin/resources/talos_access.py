@@ -3,7 +3,7 @@
 from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
-from talos_stacks.lifecycle.talos_access import spec
+from talos_stacks.lifecycle.talos_access import spec as talos_access_spec
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
 
 
@@ -13,11 +13,11 @@ class TalosAccessResource(Resource):
     The ``drift`` output lists, by object, what a refresh or an update left for the next update to change.
     """
 
-    failures = staticmethod(spec.failures)
+    failures = staticmethod(talos_access_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report changed groups and nodes, and any stored drift."""
-        return difference(spec.changed(state, inputs))
+        return difference(talos_access_spec.changed(state, inputs))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Apply the objects of the roles in use, and delete the others."""
