@@ -25,7 +25,7 @@ ALLOWED = {
     "talos_stacks/cli/commands/import_/tofu.py": "`pulumi stack export",
     "talos_stacks/cli/commands/new/requirements.py": "make setup",
     "talos_stacks/cli/commands/update/missing_fixes.py": "make setup",
-    "talos_stacks/engine/downloads.py": "make setup",
+    "talos_stacks/engine/tools/plugins.py": "make setup",
     "talos_stacks/engine/invocation.py": "run `pulumi up`",
 }
 """The commands for plain Pulumi or another Pulumi program, and the one that installs a project's own talos-stacks."""

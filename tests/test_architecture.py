@@ -227,9 +227,9 @@ OTHER_PROGRAMS = {
     "machineconfig/checks/talosctl.py": "talosctl",
     "project/git_ignore.py": "Git",
     "project/install_packages.py": "pip or uv",
-    "engine/language_host.py": "the Pulumi program",
+    "engine/tools/language_host.py": "the Pulumi program",
     "engine/ports/port_keeper.py": "the port keeper",
-    "engine/signals.py": "the witness",
+    "engine/launcher.py": "the witness",
     "engine/tools/build.py": "Go",
 }
 

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.engine.invocation import is_replacement_requested, replace_targets
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.state import StateIndex
 from talos_stacks.state.properties import KINDS

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.engine.invocation import is_replacement_requested, replace_targets
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation, Part, bucket_name, registry_name

@@ -17,8 +17,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.invocation import is_partial_update, option_values
-from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.engine.invocation import is_partial_update, is_replacement_requested, option_values, replace_targets
 from talos_stacks.findings import join_names
 from talos_stacks.state import Resource, StateIndex, StateResource, reveal, urn_type
 from talos_stacks.state.erasures import describe_unconfirmed, has_storage, may_erase, storage_key

@@ -12,7 +12,7 @@ import pulumi
 
 from talos_stacks.clients.talos.kubernetes import server_and_ca
 from talos_stacks.core import tokens
-from talos_stacks.engine.replace_targets import is_targeted, replace_targets
+from talos_stacks.engine.invocation import is_targeted, replace_targets
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.resource import decode_resources
 

@@ -7,7 +7,7 @@ from typing import Any, cast
 import pulumi
 import pulumiverse_talos as talos
 
-from talos_stacks.engine.users_path import is_on_users_path, scripts_folder
+from talos_stacks.engine.tools.shims import is_on_users_path, scripts_folder
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
 

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.engine.provider_credentials.credential_copies import StackCredentials, replaced_logins, with_inputs
-from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
+from talos_stacks.engine.credential_copies import StackCredentials, replaced_logins, with_inputs
+from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.platforms.trust import PlatformApi, with_deployed_api
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.topology import Topology
@@ -27,7 +27,7 @@ async def check_new_credential(
         return False
     if topology and PlatformApi.of_topology(topology) != PlatformApi.of_topology(with_deployed_api(topology, state)):
         return True  # The credential is not meant for the server in the state.
-    from talos_stacks.engine.provider_credentials.platform_access import find_access_problem
+    from talos_stacks.engine.credential_copies import find_access_problem
 
     problem = await find_access_problem(StateIndex.of_deployment(with_inputs({"resources": resources}, logins)))
     if problem and problem.is_denied:

@@ -17,7 +17,7 @@ from talos_stacks.state.update_records import WRITTEN_BY
 def reject_used_plan(state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""
     if file := _plan_file():
-        from talos_stacks.engine.saved_plans.plan_origin import require_unused  # slow to import
+        from talos_stacks.engine.saved_plans import require_unused  # slow to import
 
         try:
             require_unused(state, file)

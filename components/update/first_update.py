@@ -8,7 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import tokens
-from talos_stacks.engine.replace_targets import is_replacement_requested, replace_targets
+from talos_stacks.engine.invocation import is_replacement_requested, replace_targets
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.polling import NODE_PROBE

@@ -6,9 +6,14 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.invocation import option_values
-from talos_stacks.engine.replace_targets import is_replacement_requested, is_targeted, replace_targets
-from talos_stacks.engine.selection import Selection, current_selection
+from talos_stacks.engine.invocation import (
+    Selection,
+    current_selection,
+    is_replacement_requested,
+    is_targeted,
+    option_values,
+    replace_targets,
+)
 from talos_stacks.state import StateIndex
 
 from ..changes.change import StackChange

@@ -162,7 +162,7 @@ def _select_stack(options: argparse.Namespace, selection: ExitStack) -> None:
     # These modules take longer to import than all that the list of commands or a usage error needs.
     from talos_stacks.cli.options import selected_organization, stack_for_hints
     from talos_stacks.cli.project_release import prepare_project
-    from talos_stacks.engine.tools.checksums import use_project
+    from talos_stacks.engine.tools.sources import use_project
 
     selection.enter_context(use_organization(selected_organization(options)))
     selection.enter_context(use_project(getattr(options, "project", None)))

@@ -1,5 +1,5 @@
-"""Find, run and recover the Pulumi CLI. This package does not depend on the simulator.
+"""Find, run and recover the Pulumi CLI, and serve it as a provider.
 
-``command`` is behind ``talos-stacks pulumi``, and ``stack`` runs Pulumi and captures its output. Each subpackage
-has one subject around a run of Pulumi, such as ``tools`` for the binary and ``recovery`` for an interrupted update.
+``command`` is behind ``talos-stacks pulumi``, and ``stack`` runs Pulumi and captures its output. ``tools`` finds the
+binaries, ``ports`` opens a gateway's ports, ``destroy`` guards a destroy, and ``plugin`` is the provider.
 """

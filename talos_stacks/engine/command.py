@@ -19,6 +19,9 @@ from talos_stacks.engine.flags import (
     STACK_FLAGS,
     flag_names,
     flag_values,
+    is_preview,
+    logflow_error,
+    uses_deployed_providers,
     values_in_variables,
     working_folder,
 )
@@ -26,9 +29,8 @@ from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.passphrase import ask_for_passphrase, reject_new_empty_passphrase
 from talos_stacks.engine.stack import PulumiStack, prepare_launch, project_folder
 from talos_stacks.engine.stack_errors import explain_other_organization, precheck_error
-from talos_stacks.engine.start_guards import is_preview, logflow_error, uses_deployed_providers
 from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool
-from talos_stacks.engine.tools.checksums import use_project
+from talos_stacks.engine.tools.sources import use_project
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
@@ -88,7 +90,7 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
 
 def _with_current_credentials(stack: PulumiStack, arguments: Sequence[str]) -> Sequence[str]:
     """Make a command that takes its providers from the state use the config's credentials. No preview writes."""
-    from talos_stacks.engine.provider_credentials.credentials import find_outdated, store_credentials
+    from talos_stacks.engine.credentials import find_outdated, store_credentials
 
     flags = flag_names(arguments)
     if is_preview(arguments):
@@ -123,7 +125,7 @@ def _prepare_change(stack: PulumiStack, arguments: Sequence[str]) -> None:
     plans = [*values_in_variables(["--plan"], os.environ), *flag_values(arguments, "--plan")]
     # `talos-stacks up` sets the variable. It has checked the plan, and may have repaired the state since then.
     if plans and arguments[0] in ("up", "update") and CONFIRMED_ERASURES not in os.environ:
-        from talos_stacks.engine.saved_plans.plan_origin import require_fresh  # slow to import
+        from talos_stacks.engine.saved_plans import require_fresh  # slow to import
 
         folder = working_folder(arguments)
         require_fresh(replace(stack, folder=project_folder(folder)), folder / plans[-1])

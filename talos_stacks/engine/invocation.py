@@ -1,4 +1,8 @@
-"""Inspect the Pulumi command that runs this program. Pulumi tells a program neither its operation nor its targets."""
+"""Inspect the Pulumi command that runs this program: its operation, its flags and the resources that it selects.
+
+Pulumi tells a program none of these, so they come from its command line. The selection of a partial update follows
+Pulumi's pkg/resource/deploy/step_generator.go.
+"""
 
 import contextlib
 import os
@@ -9,8 +13,19 @@ from pathlib import Path
 
 import psutil
 
-from talos_stacks.engine.flags import SELECTING_FLAGS, STACK_FLAGS, flag_values, parse_arguments, values_in_variables
+from talos_stacks.core import tokens
+from talos_stacks.engine.flags import (
+    EXCLUDE_FLAGS,
+    SELECTING_FLAGS,
+    STACK_FLAGS,
+    TARGET_FLAGS,
+    flag_values,
+    parse_arguments,
+    values_in_variables,
+    without_flag,
+)
 from talos_stacks.engine.processes import may_have_children
+from talos_stacks.state import StateIndex, StateResource
 
 _OPERATIONS = {
     **dict.fromkeys(("up", "update"), "up"),
@@ -152,3 +167,73 @@ def _invocations_of(processes: Iterable[psutil.Process]) -> Iterator[Invocation]
                     environment=details["environ"] or {},
                     started=details["create_time"],
                 )
+
+
+def replace_targets() -> list[str]:
+    """Return the URNs and URN patterns to replace."""
+    return option_values("--replace", "--target-replace")
+
+
+def is_replacement_requested(resource: StateResource, targets: Iterable[str]) -> bool:
+    """Return whether a resource is tainted, or is among the ``replace_targets``."""
+    return resource.is_tainted or is_targeted(resource.urn, targets)
+
+
+def named_for_replacement(flags: Sequence[str], state: StateIndex) -> list[StateResource]:
+    """Return the resources whose URNs the options of an update give to ``--replace``."""
+    urns = flag_values(flags, "--replace")
+    return [item for item in state if item.urn in urns and not item.is_superseded]
+
+
+def tolerating_deletion(flags: Sequence[str], state: StateIndex) -> list[str]:
+    """Return the options of an update, with a pattern for each platform resource that it is to replace.
+
+    The update's refresh drops a resource that is gone. Pulumi then rejects its URN, but not a pattern that matches only
+    that URN (``checkTargets`` in pkg/resource/deploy/deployment_executor.go), and creates the resource again.
+    """
+    for item in named_for_replacement(flags, state):
+        if item.package not in tokens.NODE_PACKAGES:
+            pattern = item.urn.replace("urn:pulumi:", "urn:pulumi*:", 1)
+            flags = [*without_flag(flags, "--replace", item.urn), "--replace", pattern]
+    return list(flags)
+
+
+def is_targeted(urn: str, targets: Iterable[str]) -> bool:
+    """Return whether a target matches. As in Pulumi, ``*`` stands for any text without a colon, and ``**`` for any."""
+    patterns = (re.escape(target).replace(r"\*\*", ".*").replace(r"\*", "[^:]*") for target in targets)
+    return any(re.fullmatch(pattern, urn) for pattern in patterns)
+
+
+@dataclass(frozen=True)
+class Selection:
+    """The URNs and URN patterns that an update targets or excludes."""
+
+    patterns: Sequence[str]
+    is_exclusion: bool
+    has_dependents: bool
+    """Whether the flags extend to dependents. Those are unknown until all resources have been registered."""
+
+    def may_include(self, urn: str) -> bool:
+        """Return whether Pulumi might act on a resource."""
+        is_named = is_targeted(urn, self.patterns)
+        return not is_named if self.is_exclusion else is_named or self.has_dependents
+
+    def may_skip(self, urn: str) -> bool:
+        """Return whether Pulumi might leave a resource alone."""
+        is_named = is_targeted(urn, self.patterns)
+        return is_named or self.has_dependents if self.is_exclusion else not is_named
+
+    def includes_all_within(self, component: str) -> bool:
+        """Return whether Pulumi acts on every present and future child of the components with this type token."""
+        if not self.is_exclusion:
+            return "**" in self.patterns
+        return not self.has_dependents and not any("*" in urn or component in urn for urn in self.patterns)
+
+
+def current_selection(stack: str) -> Selection | None:
+    """Return the selection of the running Pulumi command, or None for a whole update."""
+    if targets := option_values(*TARGET_FLAGS, stack=stack):
+        return Selection(targets, is_exclusion=False, has_dependents=is_enabled("--target-dependents", stack=stack))
+    if excluded := option_values(*EXCLUDE_FLAGS, stack=stack):
+        return Selection(excluded, is_exclusion=True, has_dependents=is_enabled("--exclude-dependents", stack=stack))
+    return None

@@ -7,7 +7,7 @@ from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.core.environment import StackName, use_organization
 from talos_stacks.core.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
 from talos_stacks.engine.flags import STACK_FLAGS
-from talos_stacks.engine.users_path import is_on_users_path, scripts_folder
+from talos_stacks.engine.tools.shims import is_on_users_path, scripts_folder
 
 _UP = re.compile(r"(?<!the command `)talos-stacks up(?![\w-]| --all)")
 """A message says "the command `talos-stacks up`" where ``pulumi up`` would not do."""

@@ -12,14 +12,21 @@ from typing import Any
 from talos_stacks.core.environment import StackName, qualify
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 from talos_stacks.core.secrets.masking import add_credentials, add_secrets
-from talos_stacks.engine.downloads import prepare_downloads
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.flags import STACK_FLAGS, flag_values, working_folder
+from talos_stacks.engine.flags import (
+    STACK_FLAGS,
+    flag_values,
+    logflow_error,
+    starts_plugins,
+    takes_lock,
+    uses_deployed_providers,
+    working_folder,
+)
 from talos_stacks.engine.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch, Result
-from talos_stacks.engine.shims import with_language_host
-from talos_stacks.engine.start_guards import logflow_error, starts_plugins, takes_lock, uses_deployed_providers
 from talos_stacks.engine.statefiles import SCHEME, backend_folder, can_read_locks
 from talos_stacks.engine.tools import ToolError
+from talos_stacks.engine.tools.plugins import prepare_downloads
+from talos_stacks.engine.tools.shims import with_language_host
 from talos_stacks.project import PROJECT
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex

@@ -1,4 +1,4 @@
-"""Recognize Pulumi's errors about a stack, and turn them into messages with a fix.
+"""Recognize the errors of Pulumi and of a platform's provider, and turn them into messages with a fix.
 
 The patterns match text that the Pulumi CLI prints, because it has no error codes for these cases.
 """
@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.flags import logflow_error
 from talos_stacks.engine.stack import NO_STACK, PulumiStack
-from talos_stacks.engine.start_guards import logflow_error
 
 NOT_LOGGED_IN = re.compile("(?<!using access token from )PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)
 CORRUPT_STATE = re.compile("failed to load checkpoint|snapshot integrity", re.I)
@@ -68,3 +68,22 @@ def explain_error(output: str, stack: str) -> str:
     if CORRUPT_STATE.search(output):
         return f"the state of {stack} cannot be read; `talos-stacks recover --stack {stack}` lists its backups"
     return ""
+
+
+MANUAL = "docs/how-to/credentials.md"
+REPLACE_HINT = "correct that on the platform, or set another credential with `talos-stacks pulumi config set --secret`"
+_REJECTIONS = {
+    "proxmoxApiToken": re.compile("received an HTTP 401 response"),
+    "openstackSecret": re.compile("but got 401 instead|Could not find Application Credential"),
+    "scalewaySecretKey": re.compile("scaleway-sdk-go: denied authentication"),
+}
+
+
+def credential_hints(*errors: str) -> list[str]:
+    """Return what to do, if one of the errors says that the platform has rejected a login."""
+    return [
+        f"the platform rejects {name}, which may have expired; replace it with"
+        f" `talos-stacks pulumi config set --secret {name}`, and run the same command again ({MANUAL})"
+        for name, rejection in _REJECTIONS.items()
+        if any(map(rejection.search, errors))
+    ]

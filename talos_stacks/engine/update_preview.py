@@ -5,15 +5,20 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from talos_stacks.engine.flags import RUN_PROGRAM
-from talos_stacks.engine.offline_hosts import exclusion_flags, refresh_without, unreachable_environment
-from talos_stacks.engine.preview import PulumiPreview, run_preview
+from talos_stacks.engine.preview import (
+    PulumiPreview,
+    exclusion_flags,
+    refresh_without,
+    run_preview,
+    unreachable_environment,
+)
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_errors import DUPLICATE_ENTRY
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex, urn_name
 
 if TYPE_CHECKING:
-    from talos_stacks.engine.provider_credentials.credentials import OutdatedCredentials
+    from talos_stacks.engine.credentials import OutdatedCredentials
 
 _REFRESH = "--refresh"
 
@@ -38,7 +43,7 @@ def preview_update(
             return preview
         announce("==> a VM has migrated outside Pulumi, so this update refreshes the state")
         options = [*options, _REFRESH]
-    from talos_stacks.engine.provider_credentials.credentials import find_outdated, store_credentials
+    from talos_stacks.engine.credentials import find_outdated, store_credentials
 
     if may_write:
         actions = store_credentials(stack)

@@ -30,8 +30,8 @@ RAW_OUTPUT = {
     "talos_stacks/project/install_packages.py": "An error of pip",
     "talos_stacks/engine/command.py": "Help",
     "talos_stacks/core/console/entrypoint.py": "Errors of the operating system, and internal ones",
-    "talos_stacks/engine/language_host.py": "The port of the plugin protocol",
-    "talos_stacks/engine/tools/build_progress.py": "The build of a tool",
+    "talos_stacks/engine/tools/language_host.py": "The port of the plugin protocol",
+    "talos_stacks/engine/tools/build.py": "The build of a tool",
 }
 """The files that write variable text directly to a stream, and what that is. It never has a command."""
 

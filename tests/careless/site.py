@@ -18,7 +18,7 @@ import pyrage
 import pytest
 import yaml
 
-from talos_stacks.engine.shims import write_script
+from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab import lifecycle, project
 from talos_stacks.simulator.stackfile import hardware_for_node, read

@@ -19,15 +19,13 @@ from talos_stacks.cli.commands.up import planning
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients import scaleway
 from talos_stacks.core import tokens
-from talos_stacks.engine import command, update_preview
+from talos_stacks.engine import command, credential_copies, credentials, recovery, update_preview
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
-from talos_stacks.engine.provider_credentials import credentials, platform_access
-from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
-from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_errors import credential_hints
 from talos_stacks.platforms.openstack import orphans
 from talos_stacks.simulator.cloud import proxmox
 from talos_stacks.simulator.cloud.openstack import api as keystone
@@ -150,7 +148,7 @@ def test_update_that_the_revocation_has_failed_finishes_with_the_new_credential(
     scene.replace()
     with pytest.raises(pulumi.RunError, match=r"(?s)an earlier update failed.*`talos-stacks recover"):
         scene.deployment.up(scene.cluster)
-    assert recover.run(STACK, force=False, restore="") == 0
+    assert recovery.run(STACK, force=False, restore="") == 0
     stored = provider_inputs(scene.resources)
     scene.deployment.refresh()
     assert scene.deployment.up(scene.cluster) == []
@@ -273,7 +271,7 @@ def answering_lists(status):
 def test_credential_that_may_not_see_the_resources_is_not_stored(scene, restrict, problem, capsys):
     scene.replace()
     scene.restrict = restrict
-    assert recover.run(STACK, force=False, restore="") == 1
+    assert recovery.run(STACK, force=False, restore="") == 1
     assert f"{scene.name} {problem}" in capsys.readouterr().out and scene.imports == []
 
 
@@ -290,8 +288,8 @@ def test_program_rejects_a_credential_that_cannot_see_the_machines(scene, monkey
 @on("openstack")
 def test_program_checks_the_new_identity_and_only_warns_without_an_answer(scene, monkeypatch):
     scene.replace()
-    find = AsyncMock(return_value=platform_access.AccessProblem("no answer", is_denied=False))
-    monkeypatch.setattr(platform_access, "find_access_problem", find)
+    find = AsyncMock(return_value=credential_copies.AccessProblem("no answer", is_denied=False))
+    monkeypatch.setattr(credential_copies, "find_access_problem", find)
     monkeypatch.setattr(pulumi.log, "warn", warn := Mock())
     scene.deployment.preview(scene.cluster)
     checked = reveal(find.call_args.args[0].only("pulumi:providers:openstack").inputs)
@@ -343,7 +341,7 @@ def test_only_recover_drops_pending_operations_and_it_cleans_up_with_the_new_cre
         credentials.store_credentials(STACK)
     monkeypatch.setattr(orphans, "platform_client", client := Mock())
     monkeypatch.setattr(orphans, "_delete_servers", AsyncMock(return_value=1))
-    recover.recover(STACK, force=False)
+    recovery.recover(STACK, force=False)
     login = vars(client.call_args.args[0]).values()
     assert "a" * 32 in str(login) and scene.secret in str(login) and len(scene.imports) == 1 and not scene.pending
 
@@ -354,10 +352,10 @@ def test_orphan_stays_pending_until_a_credential_can_delete_it(scene, monkeypatc
     delete = Mock(return_value="deleted")
     monkeypatch.setattr(f"talos_stacks.platforms.{scene.kind}.orphans.delete_orphan", delete)
     with pytest.raises(PulumiError, match=scene.name):
-        recover.recover(STACK, force=True)
+        recovery.recover(STACK, force=True)
     assert scene.pending and not delete.called
     scene.replace()
-    recover.recover(STACK, force=False)
+    recovery.recover(STACK, force=False)
     assert not scene.pending and delete.call_count == 1
 
 
@@ -367,9 +365,9 @@ def test_orphan_stays_pending_while_the_platform_does_not_answer(scene, monkeypa
     scene.restrict = lambda *_: httpx.Response(503, json={})
     monkeypatch.setattr(f"talos_stacks.platforms.{scene.kind}.orphans.delete_orphan", Mock(return_value="it stays"))
     with pytest.raises(PulumiError, match="recover --stack lab --leave-orphans"):
-        recover.recover(STACK, force=True)
+        recovery.recover(STACK, force=True)
     assert scene.pending
-    assert "  it stays" in recover.recover(STACK, force=False, may_leave_orphans=True) and not scene.pending
+    assert "  it stays" in recovery.recover(STACK, force=False, may_leave_orphans=True) and not scene.pending
 
 
 @on("openstack")
@@ -436,7 +434,7 @@ def test_destroy_does_not_log_in_for_every_provider_of_the_user(scene, reason):
     else:
         for item in resources:
             item.get("inputs", {}).pop("applicationCredentialSecret", None)
-    assert asyncio.run(platform_access.find_access_problem(StateIndex(resources), must_delete=True)) is None
+    assert asyncio.run(credential_copies.find_access_problem(StateIndex(resources), must_delete=True)) is None
     assert not scene.hosts
 
 

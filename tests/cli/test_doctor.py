@@ -17,8 +17,8 @@ from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plu
 from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes, check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
-from talos_stacks.engine.shims import write_script
 from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.findings import Severity
 from talos_stacks.topology import load
 from tests.cli.support import Run

@@ -13,7 +13,7 @@ from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.engine.erasure.erasures import Erasure
+from talos_stacks.engine.erasures import Erasure
 from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm

@@ -15,16 +15,11 @@ from talos_stacks.clients.openstack import Cloud, CloudError
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.core import tokens
+from talos_stacks.engine.credential_copies import StackCredentials, renewed_certificates, replaced_logins, with_inputs
+from talos_stacks.engine.credentials import find_outdated
 from talos_stacks.engine.destroy.checks import require_access
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.plugin import plugin
-from talos_stacks.engine.provider_credentials.credential_copies import (
-    StackCredentials,
-    renewed_certificates,
-    replaced_logins,
-    with_inputs,
-)
-from talos_stacks.engine.provider_credentials.credentials import find_outdated
+from talos_stacks.engine.plugin import server
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.machinery.pki import generate_talos_ca
@@ -84,8 +79,8 @@ def test_config_is_not_decrypted_for_a_state_that_cannot_be_read():
 
 
 async def test_plain_refresh_with_an_expired_certificate_warns(bundle, monkeypatch):
-    monkeypatch.setattr(plugin, "resource_of", lambda _: Mock(read=AsyncMock(return_value={})))
-    provider = plugin.Plugin(log := AsyncMock())
+    monkeypatch.setattr(server, "resource_of", lambda _: Mock(read=AsyncMock(return_value={})))
+    provider = server.Plugin(log := AsyncMock())
     provider._credentials = {"crt": expired(bundle.os).crt}
     await provider.read(Mock(urn=membership("w-1", "127.0.10.21")["urn"], properties={}, inputs={}))
     assert "w-1 was not refreshed, because the Talos client certificate" in log.warn.call_args.args[1]

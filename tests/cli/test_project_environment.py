@@ -16,7 +16,7 @@ from talos_stacks.cli.project.environment import (
     reads_running_installation,
     restore_environment,
 )
-from talos_stacks.engine.language_host import package_folders, required_plugins
+from talos_stacks.engine.tools.language_host import package_folders, required_plugins
 from talos_stacks.project import is_project
 from talos_stacks.project.release import installed_release
 

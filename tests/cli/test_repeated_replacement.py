@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine.flags import flag_values
-from talos_stacks.engine.replace_targets import is_targeted
+from talos_stacks.engine.invocation import is_targeted
 from talos_stacks.state.update_records import BEGUN, begun_output
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import fake_updates

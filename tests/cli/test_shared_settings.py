@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.project.stackfile import read
-from talos_stacks.engine.saved_plans.plans import digest_files
+from talos_stacks.engine.saved_plans import digest_files
 from talos_stacks.simulator.lab.history import digest_inputs
 from tests.advice.reading import named_in
 from tests.cli.raise_contract.support import UNAVOIDABLE

@@ -11,7 +11,7 @@ from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.engine.erasure.erasures import confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.engine.erasures import confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.engine.preview import PreviewStep
 from talos_stacks.platforms.scaleway.network_users import tags_for_stack
 from talos_stacks.simulator.fake_providers.values import decode

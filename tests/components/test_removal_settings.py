@@ -8,7 +8,7 @@ from talos_stacks.components.resources.node import _membership, removal_config
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.plugin.resources.base import Call
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.engine.plugin.resources.nodes import MembershipResource
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import load

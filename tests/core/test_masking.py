@@ -35,8 +35,7 @@ from talos_stacks.core.secrets.masking import (
     masked_line,
     masked_streams,
 )
-from talos_stacks.engine.plugin.plugin import Plugin
-from talos_stacks.engine.plugin.server import _plain_errors
+from talos_stacks.engine.plugin.server import Plugin, _plain_errors
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
 from tests.components.mocked import run_program

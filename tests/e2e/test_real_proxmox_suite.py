@@ -11,7 +11,7 @@ from functools import partial
 import pytest
 import yaml
 
-from talos_stacks.engine.shims import write_script
+from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.simulator import control
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.e2e.support.real_suite import passed_steps, start_suite, terminal_with, wait_for_suite, work_folder

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.engine.shims import write_script
+from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.simulator.machine.kubernetes.arguments import LOG_ON_TALOS
 from tests.e2e.support import oidc
 from tests.e2e.support.rehearsal import Rehearsal

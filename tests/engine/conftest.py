@@ -42,7 +42,9 @@ def program(tmp_path: Path, engine: Path) -> Callable[[str], Callable[..., "subp
         (folder / "Pulumi.yaml").write_text("name: trivial\nruntime: python\n")
         (folder / "__main__.py").write_text(text)
         host = folder / "bin" / "pulumi-language-python"
-        host.write_text(f'#!/bin/sh\nexec "{sys.executable}" -P "{ROOT}/talos_stacks/engine/language_host.py" "$@"\n')
+        host.write_text(
+            f'#!/bin/sh\nexec "{sys.executable}" -P "{ROOT}/talos_stacks/engine/tools/language_host.py" "$@"\n'
+        )
         host.chmod(0o755)
         environment = os.environ | {
             "PATH": f"{host.parent}:/usr/bin:/bin",

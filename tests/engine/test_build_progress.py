@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.engine.tools import build_progress
-from talos_stacks.engine.tools.build_progress import BuildProgress
+from talos_stacks.engine.tools import build
+from talos_stacks.engine.tools.build import BuildProgress
 
 SIZES = {f"package{number}": 1_000_000 for number in range(100)}
 
@@ -15,10 +15,10 @@ SIZES = {f"package{number}": 1_000_000 for number in range(100)}
 def machine(monkeypatch):
     """A machine with a manual clock, whose cores each need 1,000 seconds for SIZES."""
     machine = SimpleNamespace(now=0, cores=2)
-    monkeypatch.setattr(build_progress, "time", SimpleNamespace(monotonic=lambda: machine.now))
-    monkeypatch.setattr(build_progress, "_count_cores", lambda: machine.cores)
-    monkeypatch.setattr(build_progress, "_BYTES_PER_SECOND", 100_000)
-    monkeypatch.setattr(build_progress, "_LINK_SHARE", 0.03)
+    monkeypatch.setattr(build, "time", SimpleNamespace(monotonic=lambda: machine.now))
+    monkeypatch.setattr(build, "_count_cores", lambda: machine.cores)
+    monkeypatch.setattr(build, "_BYTES_PER_SECOND", 100_000)
+    monkeypatch.setattr(build, "_LINK_SHARE", 0.03)
     return machine
 
 

@@ -16,10 +16,9 @@ import pytest
 
 from talos_stacks.cli.main import main
 from talos_stacks.engine import tools
-from talos_stacks.engine.shims import find_language_host
-from talos_stacks.engine.tools import PULUMI, ToolError, cache_folder, ensure_tool, find_tool, release, settings
-from talos_stacks.engine.tools.checksums import RECEIPT
-from talos_stacks.engine.tools.settings import download_host
+from talos_stacks.engine.tools import PULUMI, ToolError, cache_folder, ensure_tool, find_tool, sources
+from talos_stacks.engine.tools.shims import find_language_host
+from talos_stacks.engine.tools.sources import RECEIPT, download_host
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, TOOLS, VERSITYGW
@@ -43,8 +42,8 @@ def unpinned(tool, tmp_path):
 
 
 def run_on(monkeypatch, system, machine):
-    monkeypatch.setattr(release.platform, "system", lambda: system)
-    monkeypatch.setattr(release.platform, "machine", lambda: machine)
+    monkeypatch.setattr(sources.platform, "system", lambda: system)
+    monkeypatch.setattr(sources.platform, "machine", lambda: machine)
 
 
 def cached_files():
@@ -72,7 +71,7 @@ def mirror(tmp_path, monkeypatch):
     run_on(monkeypatch, "Linux", "x86_64")
     with running_mirror() as mirror:
         monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", f"{mirror.url}/")
-        monkeypatch.setattr(settings, "GITHUB", mirror.url)
+        monkeypatch.setattr(sources, "GITHUB", mirror.url)
         mirror.publish(FOLDER, CHECKSUMS, {NAME: CONTENT})
         yield mirror
 
@@ -80,7 +79,7 @@ def mirror(tmp_path, monkeypatch):
 @pytest.fixture
 def third_party(monkeypatch):
     """Make the server a mirror, rather than the maker's own."""
-    monkeypatch.setattr(settings, "GITHUB", "https://github.invalid")
+    monkeypatch.setattr(sources, "GITHUB", "https://github.invalid")
 
 
 @pytest.mark.parametrize(
@@ -272,7 +271,7 @@ def test_redirect_never_leaves_https(mirror, pulumi, record, tmp_path, monkeypat
     monkeypatch.setenv("TALOS_STACKS_GO_FALLBACK", "off")
     monkeypatch.delenv("TALOS_STACKS_DOWNLOADS")
     with running_mirror(server_context(ca.issue("maker", [SERVER_AUTH], hosts=["127.0.0.1"]))) as maker:
-        monkeypatch.setattr(settings, "GITHUB", maker.url)
+        monkeypatch.setattr(sources, "GITHUB", maker.url)
         maker.files = mirror.files | {path: lambda it: it.reply(302, headers=[("Location", mirror.url + path)])}
         with pytest.raises(ToolError, match="without HTTPS"):
             ensure_tool(pulumi)
@@ -288,7 +287,7 @@ def test_first_download_records_all_platforms_for_a_colleague_with_a_mirror(mirr
     assert record.read_text() == "".join(checksum_line(*item) for item in archives.items())
     shutil.rmtree(cache_folder())
     run_on(monkeypatch, "Darwin", "arm64")
-    monkeypatch.setattr(settings, "GITHUB", "https://github.invalid")
+    monkeypatch.setattr(sources, "GITHUB", "https://github.invalid")
     del mirror.files[f"{FOLDER}/{CHECKSUMS}"]
     assert "released" in ensure_tool(pulumi).parts
 
@@ -409,7 +408,7 @@ def test_damaged_release_is_replaced(pulumi):
 
 @pytest.mark.parametrize(("value", "host"), [("", "https://github.com"), (" OFF ", None)])
 def test_downloads_come_from_github_unless_they_are_off(monkeypatch, value, host):
-    monkeypatch.setattr(settings, "GITHUB", release.GITHUB)
+    monkeypatch.setattr(sources, "GITHUB", sources.GITHUB)
     monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", value)
     assert download_host() == host
 

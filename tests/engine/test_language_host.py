@@ -222,7 +222,7 @@ def address() -> Iterator[str]:
 
 
 def host_command(address: str) -> list[str]:
-    return [sys.executable, "-P", str(ROOT / "talos_stacks/engine/language_host.py"), address]
+    return [sys.executable, "-P", str(ROOT / "talos_stacks/engine/tools/language_host.py"), address]
 
 
 def test_host_exits_silently_on_interrupt(address: str) -> None:

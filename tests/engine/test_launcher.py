@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from talos_stacks.engine import signals
+from talos_stacks.engine import launcher
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.statefiles import lock_folder
@@ -66,8 +66,8 @@ def test_pulumi_gets_each_signal_once_and_its_exit_code_of_0_is_no_success(cance
 
 def test_signal_that_make_passes_on_does_not_abandon_the_running_steps(monkeypatch):
     sent = []
-    forwarder = signals.Forwarder(lambda _: None)
-    monkeypatch.setattr(signals, "_ECHO_SECONDS", 600)
+    forwarder = launcher.Forwarder(lambda _: None)
+    monkeypatch.setattr(launcher, "_ECHO_SECONDS", 600)
     monkeypatch.setattr(forwarder, "_has_reached_children", iter([True, False]).__next__)
     forwarder.attach(sent.append)
     forwarder.handle(signal.SIGTERM, None)
@@ -78,7 +78,7 @@ def test_signal_that_make_passes_on_does_not_abandon_the_running_steps(monkeypat
 
 def test_signal_during_the_start_reaches_pulumi():
     sent = []
-    with signals.forwarding() as forwarder:
+    with launcher.forwarding() as forwarder:
         signal.raise_signal(signal.SIGINT)
         forwarder.attach(sent.append)
     assert sent == [signal.SIGTERM]

@@ -17,8 +17,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, DESTROY
 from talos_stacks.engine import invocation
 from talos_stacks.engine.destroy import plain
-from talos_stacks.engine.plugin.plugin import Plugin
-from talos_stacks.engine.plugin.server import Servicer
+from talos_stacks.engine.plugin.server import Plugin, Servicer
 from talos_stacks.engine.ports.port_keeper import PortKeeper
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state.host_outage import HostOutage

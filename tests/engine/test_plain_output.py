@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.core import progress
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
-from talos_stacks.engine.plugin.log import EngineLog
+from talos_stacks.engine.plugin.process import EngineLog
 from tests.checkout import ROOT
 
 PROGRAM = f"""

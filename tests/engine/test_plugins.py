@@ -14,15 +14,13 @@ import pytest
 
 from talos_stacks.cli.commands.new.files import write_project
 from talos_stacks.cli.deployed import pulumi as interactive
-from talos_stacks.engine import command, downloads
-from talos_stacks.engine.downloads import NO_ACQUISITION, prepare_downloads
+from talos_stacks.engine import command
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.shims import write_script
 from talos_stacks.engine.stack import run_pulumi
-from talos_stacks.engine.tools import PULUMI, ToolError, plugins, settings
-from talos_stacks.engine.tools.checksums import known_checksums
-from talos_stacks.engine.tools.plugins import PLUGINS, install_plugins, is_verified
-from talos_stacks.engine.tools.release import current_platform
+from talos_stacks.engine.tools import PULUMI, ToolError, plugins, sources
+from talos_stacks.engine.tools.plugins import NO_ACQUISITION, PLUGINS, install_plugins, is_verified, prepare_downloads
+from talos_stacks.engine.tools.shims import write_script
+from talos_stacks.engine.tools.sources import current_platform, known_checksums
 from tests.engine.mirror import archive, enter_project, printing, running_mirror
 from tools.release.checksums import pin_plugins
 
@@ -47,7 +45,7 @@ def mirror(tmp_path, monkeypatch):
         monkeypatch.delenv(name)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("talos_stacks.project.DATA", tmp_path)  # so that nothing is recorded in the checkout
-    downloads._install_once.cache_clear()
+    plugins._install_once.cache_clear()
     with running_mirror() as mirror:
         monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", mirror.url)
         for plugin in PLUGINS:
@@ -118,7 +116,7 @@ def test_every_way_to_run_pulumi_installs_the_plugins_and_stops_its_downloads(wa
     else:
         monkeypatch.setattr(command, "ensure_tool", lambda *_: fake)
         monkeypatch.setattr(command, "require_unlocked", lambda _: None)
-        monkeypatch.setattr("talos_stacks.engine.provider_credentials.credentials.store_credentials", lambda _: [])
+        monkeypatch.setattr("talos_stacks.engine.credentials.store_credentials", lambda _: [])
         command.main(["import", "--stack", "prod"])
     assert all(map(is_verified, PLUGINS))
     assert fake.with_suffix(".log").read_text().splitlines()[-1] == "import true"
@@ -168,7 +166,7 @@ def record(tmp_path, monkeypatch):
 
 
 def test_unpinned_plugin_is_recorded_from_its_maker_and_must_match_later(fake, mirror, record, monkeypatch):
-    monkeypatch.setattr(settings, "GITHUB", mirror.url)
+    monkeypatch.setattr(sources, "GITHUB", mirror.url)
     assert run_pulumi(fake, "up").stdout == "up true\n"
     assert all(map(is_verified, PLUGINS)) and len(record.read_text().splitlines()) == len(mirror.requests) == 4
     shutil.rmtree(TALOS.folder)
@@ -179,7 +177,7 @@ def test_unpinned_plugin_is_recorded_from_its_maker_and_must_match_later(fake, m
 
 
 def test_plugin_from_another_project_is_recorded_without_a_download(fake, mirror, record, tmp_path, monkeypatch):
-    monkeypatch.setattr(settings, "GITHUB", mirror.url)
+    monkeypatch.setattr(sources, "GITHUB", mirror.url)
     install_plugins(fake, [TALOS], print)
     second = enter_project(tmp_path / "second", monkeypatch)
     install_plugins(fake, [TALOS], print)
@@ -199,7 +197,7 @@ def test_mirror_needs_the_record_that_the_advised_command_writes(fake, mirror, r
     folder, _, checksums = PULUMI.release.url("", PULUMI.version, PULUMI.release.checksums_name).rpartition("/")
     mirror.publish(folder, checksums, dict.fromkeys(names, b""))
     with monkeypatch.context() as with_github:
-        with_github.setattr(settings, "GITHUB", mirror.url)
+        with_github.setattr(sources, "GITHUB", mirror.url)
         run_pulumi(fake, "plugin", "install")
     assert known_checksums({}).keys() == {*names, *(name for it in PLUGINS for name in it.archives().values())}
 

@@ -2,7 +2,7 @@
 
 import grpc
 
-from talos_stacks.engine.shims import with_language_host
+from talos_stacks.engine.tools.shims import with_language_host
 from tests.components.mocked import requests
 from tests.e2e.support.small import small_cluster
 
@@ -15,7 +15,7 @@ def test_talos_provider_gets_only_loopback_endpoints_which_go_never_proxies(monk
 
 
 def test_program_reaches_pulumi_without_the_proxy(tmp_path, monkeypatch):
-    monkeypatch.setattr("talos_stacks.engine.shims.find_project", lambda: tmp_path)
+    monkeypatch.setattr("talos_stacks.engine.tools.shims.find_project", lambda: tmp_path)
     server = grpc.server(None)
     address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
     server.start()

@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from talos_stacks.engine.replace_targets import is_targeted
+from talos_stacks.engine.invocation import is_targeted
 
-PROGRAM = "import json; from talos_stacks.engine.replace_targets import *; print(json.dumps(replace_targets()))"
+PROGRAM = "import json; from talos_stacks.engine.invocation import *; print(json.dumps(replace_targets()))"
 URN = "urn:pulumi:home::talos-stacks::a:b:Node$c:d/e:Vm::worker-1"
 ADDRESS = "127.0.0.1:40000"
 FLAGS = ["up", "--replace", "one", "--target", "other", "--replace=two=2", "--target-replace", "three"]

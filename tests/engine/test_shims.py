@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-from talos_stacks.engine import shims
+from talos_stacks.engine.tools import shims
 
 
 def test_fallback_gives_way_to_the_host_beside_a_linked_pulumi(tmp_path, monkeypatch):

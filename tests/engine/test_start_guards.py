@@ -12,8 +12,8 @@ from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import command, stack
 from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.flags import is_preview
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.start_guards import is_preview
 
 STACK = PulumiStack(Path("pulumi"), "mine")
 

@@ -9,7 +9,7 @@ from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from talos_stacks.components.state import previous
 
 from talos_stacks.engine.invocation import UNKNOWN_COMMAND, Invocation
-from talos_stacks.engine.shims import write_script
+from talos_stacks.engine.tools.shims import write_script
 from tests.checkout import ROOT
 
 PROGRAM = f"""
@@ -17,7 +17,7 @@ import sys
 sys.path.insert(0, {str(ROOT)!r})
 import pulumi
 from talos_stacks.components.state.previous import require_state_migrations
-from talos_stacks.engine.replace_targets import replace_targets
+from talos_stacks.engine.invocation import replace_targets
 
 require_state_migrations()
 pulumi.log.info(f"targets: {{replace_targets()}}")
@@ -25,7 +25,7 @@ pulumi.log.info(f"targets: {{replace_targets()}}")
 HIDING_HOST = f"""
 import os, runpy, sys
 sys.argv.append(os.environ["ENGINE"])
-runpy.run_path({str(ROOT / "talos_stacks/engine/language_host.py")!r}, run_name="__main__")
+runpy.run_path({str(ROOT / "talos_stacks/engine/tools/language_host.py")!r}, run_name="__main__")
 """
 
 

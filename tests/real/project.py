@@ -17,8 +17,8 @@ import yaml
 
 from talos_stacks.cli.deployed import plugins
 from talos_stacks.cli.project.environment import link_environment
-from talos_stacks.engine.shims import write_language_host, write_script
 from talos_stacks.engine.tools import PULUMI, ensure_tool
+from talos_stacks.engine.tools.shims import write_language_host, write_script
 from talos_stacks.project import PROJECT
 from tests.real.expectations import expect
 from tests.real.proxmox.host import Host

@@ -3,7 +3,7 @@
 import json
 
 from talos_stacks.engine.processes import wait_until
-from talos_stacks.engine.shims import write_script
+from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.simulator.rehearsal.report import current_credentials
 from talos_stacks.simulator.run import Run
 

@@ -2,8 +2,8 @@
 
 import os
 
-from talos_stacks.engine.shims import write_script
 from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.run import SETTINGS_FILE
 

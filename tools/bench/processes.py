@@ -17,7 +17,7 @@ _SAMPLES_PER_RUN = 100
 """A long command is sampled less often, at this fraction of its time so far, because sampling competes for CPU."""
 _TICKS = os.sysconf("SC_CLK_TCK")
 _KINDS: tuple[tuple[str, str], ...] = (
-    ("engine/language_host.py", "program"),
+    ("engine/tools/language_host.py", "program"),
     ("pulumi-language-", "program"),
     ("talos_stacks.engine.plugin", "lifecycle provider"),
     ("talos_stacks.simulator.fake_providers", "plugin"),

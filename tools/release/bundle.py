@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.cli.deployed.plugins import PACKAGES, find, package_version
-from talos_stacks.engine.shims import find_language_host
 from talos_stacks.engine.tools import PULUMI, find_tool
-from talos_stacks.engine.tools.checksums import RECEIPT
+from talos_stacks.engine.tools.shims import find_language_host
+from talos_stacks.engine.tools.sources import RECEIPT
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, VERSITYGW
 
 TOOLS = (PULUMI, ETCD, ETCDUTL, VERSITYGW)

@@ -9,9 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from talos_stacks.engine.tools import Tool, ToolError, plugins
-from talos_stacks.engine.tools.download import published_checksums
-from talos_stacks.engine.tools.release import GITHUB, PINNED_CHECKSUMS, format_checksums, read_pins
-from talos_stacks.engine.tools.transfer import UnavailableError
+from talos_stacks.engine.tools.download import UnavailableError, published_checksums
+from talos_stacks.engine.tools.sources import GITHUB, PINNED_CHECKSUMS, format_checksums, read_pins
 from talos_stacks.simulator.tools import OLDER_ETCD, TOOLS
 from tools.release.images import pin_images, unpinned_images
 

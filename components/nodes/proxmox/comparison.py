@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from talos_stacks.clients.proxmox_vm import Drive, ObservedVm, drives_in
-from talos_stacks.engine.erasure.vm_values import observed_machine, stored_machine
+from talos_stacks.platforms.proxmox.vm_values import observed_machine, stored_machine
 from talos_stacks.state import StateIndex
 from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, MachineChange, ReportedVm
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings

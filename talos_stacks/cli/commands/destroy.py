@@ -31,12 +31,12 @@ from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.core.progress import WARNING_PREFIX
+from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.destroy.resets import require_resets
 from talos_stacks.engine.destroy.snapshot import DestroySnapshot
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.provider_credentials.credentials import store_credentials
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.state import StateIndex, StateResource

@@ -29,7 +29,7 @@ from talos_stacks.engine.passphrase import (
 )
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud, parse_json, project_folder, run_pulumi
 from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool, find_tool
-from talos_stacks.engine.tools.settings import requires_pinned_pulumi
+from talos_stacks.engine.tools.sources import requires_pinned_pulumi
 from talos_stacks.findings import parse_path
 from talos_stacks.project import PROJECT
 from talos_stacks.state import Resource

@@ -18,8 +18,7 @@ from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.core.secrets.masking import mask
-from talos_stacks.engine.launcher import Launch
-from talos_stacks.engine.signals import shell_code
+from talos_stacks.engine.launcher import Launch, shell_code
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan
 from talos_stacks.state.report import ProgramReport, ReportError, ReportFile, report_file
 

@@ -10,18 +10,17 @@ from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CHECK_DELETION
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.core.progress import WARNING_PREFIX
-from talos_stacks.engine.erasure.vm_values import observed_machine, stored_machine
+from talos_stacks.engine.credential_copies import find_access_problem, renewed_certificates
 from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.preview import run_program
-from talos_stacks.engine.provider_credentials.credential_copies import renewed_certificates
-from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
-from talos_stacks.engine.provider_credentials.platform_access import find_access_problem
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.direct_route import PortState, describe_missing_route, probe_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.platforms.proxmox.guests import FoundGuest, find_guests, proxmox_vms
+from talos_stacks.platforms.proxmox.vm_values import observed_machine, stored_machine
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState

@@ -1,16 +1,21 @@
-"""Find out before a destroy whether it can see the reset of a control plane node, or an earlier run has."""
+"""Find out before a destroy whether it can see the reset of a control plane node, or an earlier run has.
+
+Pulumi deletes the configs from the state before it resets a node, and a reset machine may be as silent as one that is
+cut off. So the state of an unfinished destroy shows neither that nodes were configured, nor that one was reset. The
+destroy of a bare-metal cluster records both in a stack tag.
+"""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, RESET_CONTROL_PLANE
 from talos_stacks.engine.destroy import checks
-from talos_stacks.engine.destroy.record import CONFIGURED, read_record, reset_node_in, write_record
+from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack import PulumiStack, combined_output
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.direct_route import PortState, probe_routes
@@ -18,6 +23,44 @@ from talos_stacks.lifecycle.node.spec import NodeRef, read_machine
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
+
+TAG = "talos-stacks:destroy"
+CONFIGURED = "configured"
+"""The value while a control plane node has a config, and none was seen to be reset."""
+_RESET = "reset:"
+"""Precedes the name of a control plane node that was reset."""
+_UNRECORDED = f"the stack tag {TAG} cannot be set, so if this destroy stops, the next one does not know its progress"
+
+
+def read_record(stack: PulumiStack) -> str:
+    """Return the tag's value, or "" if there is none."""
+    result = stack.run("stack", "tag", "get", TAG)
+    return "" if result.returncode else result.stdout.strip()
+
+
+def reset_node_in(record: str) -> str:
+    """Return the control plane node whose reset the value records, or ""."""
+    return record.removeprefix(_RESET) if record.startswith(_RESET) else ""
+
+
+def write_record(stack: PulumiStack, reset_node: str, environment: Mapping[str, str] | None = None) -> str:
+    """Record that this control plane node was reset, or with "" that none was. Return a warning if that fails."""
+    value = f"{_RESET}{reset_node}" if reset_node else CONFIGURED
+    result = stack.run("stack", "tag", "set", TAG, value, environment=environment)
+    return f"{_UNRECORDED}: {combined_output(result)}" if result.returncode else ""
+
+
+async def write_from_provider(stack_name: str, reset_node: str) -> str:
+    """Like `write_record`, for the stack of the Pulumi that runs this process. A tag needs no lock."""
+
+    def write() -> str:
+        engine = Engine.of_stack(stack_name)
+        return write_record(engine.stack, reset_node, engine.environment)
+
+    try:
+        return await asyncio.to_thread(write)
+    except PulumiError as error:
+        return f"{_UNRECORDED}: {error}"
 
 
 @dataclass(frozen=True)

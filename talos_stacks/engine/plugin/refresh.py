@@ -1,20 +1,21 @@
-"""Read the live state of each resource for a refresh. Nothing is changed."""
+"""Read the live state of each resource for a refresh, and say what could not be read. Nothing is changed."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node, ownership
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError, address_map
 from talos_stacks.clients.talos.machine_config import images
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import stacks_with_open_ports
 from talos_stacks.core.ports import TALOS_API_PORT
-from talos_stacks.engine.plugin.unrefreshed import or_stored
+from talos_stacks.engine.invocation import is_enabled
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.installation import UNVERIFIED, may_reconfigure, reconfigure_hint
-from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, all_of
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, all_of, assume
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
@@ -28,6 +29,39 @@ from talos_stacks.lifecycle.node.open_records import nodes_by_address
 from talos_stacks.lifecycle.node.spec import HOLD, MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
 from talos_stacks.machinery.releases.versions import release_of
+from talos_stacks.state.report import ProgramReport, send
+
+T = TypeVar("T")
+
+
+def or_stored(
+    answer: T | Unknown,
+    stored: T,
+    subject: str,
+    report: Report,
+    *,
+    is_held: bool = False,
+    warned: set[str] | None = None,
+) -> T:
+    """Return what a refresh has read about a node or another subject, or else ``stored`` with a warning.
+
+    The refresh continues, because it may precede the repair. It raises OperationError only if Pulumi was told to prove
+    that nothing has changed. Nobody expects a held node to answer. ``warned`` collects the subjects that have had
+    their warning, because several resources read the same node.
+    """
+    consequence = f"{subject} was not refreshed, so drift may go unnoticed"
+    if isinstance(answer, Unknown) and not is_held:
+        if is_enabled("--expect-no-changes"):
+            raise OperationError(
+                f"{subject} was not refreshed, so --expect-no-changes cannot pass: {answer.seen}; {answer.hint}"
+            )
+        send(ProgramReport(unrefreshed=[subject]))
+    if isinstance(answer, Unknown) and warned is not None:
+        if subject in warned:
+            return stored
+        warned.add(subject)
+    return assume(answer, stored, report, consequence)
+
 
 _MAX_CONCURRENT = 50
 _BEHIND_GATEWAY = "it does not answer through the gateway"

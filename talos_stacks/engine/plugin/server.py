@@ -1,20 +1,350 @@
-"""The provider's gRPC servicer and entry point."""
+"""The provider's implementation of Pulumi's resource provider interface, its gRPC servicer and its entry point."""
 
 import asyncio
-from collections.abc import Awaitable, Sequence
-from typing import Any, TypeVar, cast
+import json
+import os
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from datetime import UTC, datetime
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import grpc
+from pulumi.provider.experimental.property_value import PropertyValue
+from pulumi.provider.experimental.provider import (
+    CheckFailure,
+    CheckRequest,
+    CheckResponse,
+    ConfigureRequest,
+    ConfigureResponse,
+    CreateRequest,
+    CreateResponse,
+    DeleteRequest,
+    DiffRequest,
+    DiffResponse,
+    InvokeRequest,
+    InvokeResponse,
+    Provider,
+    ReadRequest,
+    ReadResponse,
+    UpdateRequest,
+    UpdateResponse,
+)
 from pulumi.provider.experimental.server import ProviderServicer
+from pulumi.runtime import rpc
 
+from talos_stacks.core import tokens
+from talos_stacks.core.concurrency import Once
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.secrets.masking import mask
-from talos_stacks.engine.plugin.log import EngineLog, address_hints_for
-from talos_stacks.engine.plugin.plugin import Plugin
-from talos_stacks.engine.plugin.process import engine_address, serve_plugin
+from talos_stacks.core.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, DEPLOYED_ROSTER, DESTROY
+from talos_stacks.core.machine_identity import Roster
+from talos_stacks.core.secrets.masking import add_credentials, add_secrets, mask
+from talos_stacks.engine.invocation import UNKNOWN_COMMAND, invocations
+from talos_stacks.engine.plugin.process import EngineLog, address_hints_for, engine_address, serve_plugin, stack_of
+from talos_stacks.engine.plugin.resources import resource_of
+from talos_stacks.engine.plugin.resources.base import Call, difference
+from talos_stacks.lifecycle.inputs import REPEAT
 from talos_stacks.lifecycle.manifests.spec import HELD
+from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
+from talos_stacks.lifecycle.unknown import UNKNOWN
+from talos_stacks.lifecycle.workload.spec import HealthChecks
+from talos_stacks.state import urn_name, urn_type
+
+if TYPE_CHECKING:
+    from talos_stacks.engine.destroy.snapshot import DestroySnapshot
+    from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
+
+Properties = Mapping[str, PropertyValue]
+_SECRET_OUTPUTS = ("drift",)
+"""The drift names objects and keys, which may come from a secret. The resource option for secret outputs would not
+reach a refresh of an earlier state, and Pulumi would reject the plans that were saved without it."""
+
+_MAY_BE_UNKNOWN = ("address", "images", "machineUrn", "manifests")
+"""The SDK passes on Pulumi's marker for an unknown value as a string. Any other property keeps that string, so that it
+counts as changed, and a preview does not hide a step."""
+
+
+def plain(properties: Properties) -> dict[str, Any]:
+    """Return the properties as plain values, with whole numbers as int."""
+    return {name: _plain(value, name) for name, value in properties.items()}
+
+
+def with_changes(properties: Properties, changes: Mapping[str, Any]) -> dict[str, PropertyValue]:
+    """Return the properties with the plain values in ``changes`` applied. None removes a property."""
+    unchanged = {name: value for name, value in properties.items() if name not in changes}
+    changed = {name: _property(value) for name, value in changes.items() if value is not None}
+    return unchanged | {name: value.with_secret(name in _SECRET_OUTPUTS) for name, value in changed.items()}
+
+
+def _plain(value: PropertyValue, name: str = "") -> Any:
+    match value.value:
+        case rpc.UNKNOWN if name in _MAY_BE_UNKNOWN:
+            return UNKNOWN
+        case str(text):
+            return text
+        case bool(flag):
+            return flag
+        case float(number):
+            return int(number) if number.is_integer() else number
+        case Mapping() as entries:
+            return {key: _plain(entry, key) for key, entry in entries.items()}
+        case Sequence() as entries:
+            return [_plain(entry) for entry in entries]
+        case other:
+            return other
+
+
+def _property(value: Any) -> PropertyValue:
+    match value:
+        case Mapping() as entries:
+            return PropertyValue({name: _property(entry) for name, entry in entries.items()})
+        case list() as entries:
+            return PropertyValue([_property(entry) for entry in entries])
+        case other:
+            return PropertyValue(other)
+
 
 T = TypeVar("T")
+_CREDENTIALS = ("ca", "crt", "key")
+_KUBEADM = ("etcdCa", "etcdCaKey", "kubernetesCa", "kubernetesCaKey")
+"""The configuration keys with a kubeadm cluster's CAs, during a migration."""
+_CLOUD = "cloud"
+"""The configuration key with the OpenStack region and credentials for stopping kubeadm servers."""
+_ADDRESS_MAP = "ways"
+"""The configuration key with the address map, as JSON."""
+_REMOTE_ACCESS = "remoteAccess"
+"""The configuration key with the stack's Talos endpoints and Kubernetes server, as JSON."""
+_HEALTH_CHECKS = "healthChecks"
+"""The configuration key with the health checks of the workload, as JSON."""
+
+_KEYS = ("accessKey", "secretKey")
+"""The configuration keys for a cloud's API and object storage. Such a provider has no Talos credentials."""
+
+
+class Plugin(Provider):
+    """Dispatches requests to the resources. Credentials are provider configuration, so the state has them only once.
+
+    Only create, update, read and delete contact nodes. A preview compares inputs with the state.
+    """
+
+    def __init__(self, log: EngineLog) -> None:
+        self._log = log
+        self._credentials: dict[str, str] = {}
+        self._keys: dict[str, str] = {}
+        self._control_planes: dict[str, None] = {}
+        self._roster = Roster.parse(os.environ.get(DEPLOYED_ROSTER, ""))
+        self._warned: set[str] = set()
+        self._running: set[asyncio.Task[Any]] = set()
+        self._open_ports: Callable[[], AbstractAsyncContextManager[None]] = nullcontext
+        self._require_own_vm: Callable[[str], Awaitable[None]] | None = None
+        self._reset_variables: Mapping[str, str] = os.environ
+        self._reset_guard: ResetGuard | None = None
+        self._save_cluster: Callable[[], Awaitable[None]] | None = None
+        self._snapshot: DestroySnapshot | None = None
+
+    async def check_config(self, request: CheckRequest) -> CheckResponse:
+        """Accept the configuration unchanged."""
+        return CheckResponse(request.new_inputs, [])
+
+    async def diff_config(self, request: DiffRequest) -> DiffResponse:
+        """Let the engine do the diff, because the SDK encodes ``changes=True`` as the value for "no changes"."""
+        return DiffResponse()
+
+    async def configure(self, request: ConfigureRequest) -> ConfigureResponse:
+        """Store the credentials."""
+        config = plain(request.args)
+        add_credentials(config)
+        add_secrets([config.get(_CLOUD) or ""])
+        self._keys = {name: config[name] for name in _KEYS if config.get(name)}
+        self._credentials = {
+            name: config[name]
+            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _REMOTE_ACCESS, _HEALTH_CHECKS, REMOVAL)
+            if config.get(name)
+        }
+        return ConfigureResponse(supports_preview=True)
+
+    async def prepare_destroy(self, urn: str, provider_id: str) -> None:
+        """Check a plain `pulumi destroy`, if this provider has the cluster's nodes. Raises OperationError."""
+        if "ca" not in self._credentials or DESTROY in os.environ:
+            return
+        commands = invocations()
+        if not commands:
+            raise OperationError(UNKNOWN_COMMAND)
+        if not any(command.operation == "destroy" for command in commands):
+            return
+        from talos_stacks.engine.destroy.plain import check_destroy  # slow to import
+
+        checked = await asyncio.to_thread(check_destroy, stack_of(urn), provider_id)
+        for warning in checked.warnings:
+            await self._log.warn(urn, warning)
+        os.environ[DESTROY] = stack_of(urn)
+        os.environ[ANSWERING_NODES] = " ".join(checked.answering)
+        self._reset_variables = checked.environment
+        self._roster = checked.roster
+        self._open_ports = checked.ports.opened
+        self._snapshot = checked.snapshot
+
+    async def invoke(self, request: InvokeRequest) -> InvokeResponse:
+        """Remember the VMs that this update will delete, to check each after its node's removal."""
+        from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms  # slow to import
+
+        if request.tok != GUARD_VMS:
+            raise OperationError(f"the talos-lifecycle provider has no function {request.tok}")
+        vms = LeavingVms.parse(plain(request.args)["vms"])
+        add_secrets([vms.login.token])
+        self._require_own_vm = vms.require_own_vm
+        return InvokeResponse()
+
+    async def check(self, request: CheckRequest) -> CheckResponse:
+        """Validate the inputs. ``Servicer`` adds them to the response."""
+        inputs = plain(request.new_inputs)
+        failures = list(resource_of(request.urn).failures(inputs))
+        if not failures:
+            self._remember_control_planes(inputs)
+            if isinstance(roster := inputs.get(ROSTER), str):
+                self._roster |= Roster.parse(roster)
+        return CheckResponse(None, [CheckFailure(*failure) for failure in failures])
+
+    async def diff(self, request: DiffRequest) -> DiffResponse:
+        """Compare the inputs with the state."""
+        inputs = plain(request.new_inputs)
+        response = resource_of(request.urn).diff(plain(request.old_state), inputs)
+        if inputs.get(REPEAT) is True and not response.changes:
+            return difference([REPEAT])
+        return response
+
+    async def create(self, request: CreateRequest) -> CreateResponse:
+        """Create a resource. Its ID is its name."""
+        if request.preview:
+            planned = resource_of(request.urn).planned({}, plain(request.properties))
+            return CreateResponse(None, with_changes(request.properties, planned))
+        operation = resource_of(request.urn).create(plain(request.properties), self._call(request.urn))
+        properties = with_changes(request.properties, await self._interruptible(operation))
+        return CreateResponse(request.urn.rpartition("::")[2], properties)
+
+    async def update(self, request: UpdateRequest) -> UpdateResponse:
+        """Update a resource."""
+        state, inputs = plain(request.olds), plain(request.news)
+        if request.preview:
+            return UpdateResponse(with_changes(request.news, resource_of(request.urn).planned(state, inputs)))
+        operation = resource_of(request.urn).update(state, inputs, self._call(request.urn))
+        return UpdateResponse(with_changes(request.news, await self._interruptible(operation)))
+
+    async def read(self, request: ReadRequest) -> ReadResponse:
+        """Read a resource's live state, using the inputs of the last update."""
+        outputs = plain(request.properties)
+        state = outputs | plain(request.inputs) | {"outputs": outputs}
+        self._remember_control_planes(state)
+        if urn_type(request.urn) == tokens.MEMBERSHIP:
+            await self._warn_of_expiry(request.urn)
+        operation = resource_of(request.urn).read(state, self._call(request.urn))
+        properties = with_changes(request.properties, await self._interruptible(operation))
+        return ReadResponse(request.resource_id, properties, dict(request.inputs))
+
+    async def _warn_of_expiry(self, urn: str) -> None:
+        """A node that rejects the certificate seems unreachable, and a refresh leaves such a node as it is."""
+        from talos_stacks.machinery.clients import certificate_expiry  # slow to import
+
+        with suppress(ValueError):  # The client reports a certificate that cannot be parsed.
+            expiry = certificate_expiry(self._credentials.get("crt", ""))
+            if expiry <= datetime.now(UTC):
+                await self._log.warn(
+                    urn,
+                    f"{urn_name(urn)} was not refreshed, because the Talos client certificate in the state expired on"
+                    f" {expiry:%Y-%m-%d}; renew it with `talos-stacks recover`, and refresh again",
+                )
+
+    async def delete(self, request: DeleteRequest) -> None:
+        """Delete a resource."""
+        state = plain(request.properties)
+        self._remember_control_planes(state)
+        await self._interruptible(self._delete(request.urn, state))
+
+    async def _delete(self, urn: str, state: Mapping[str, Any]) -> None:
+        if self._snapshot:
+            self._save_cluster = self._save_cluster or Once(partial(self._take_snapshot, self._snapshot, urn))
+            await self._save_cluster()
+        is_membership = urn_type(urn) == tokens.MEMBERSHIP
+        if is_membership and CONTROL_PLANES_TO_RESET in self._reset_variables and self._reset_guard is None:
+            from talos_stacks.engine.destroy.resets import write_from_provider  # these are slow to import
+            from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
+
+            self._reset_guard = ResetGuard(self._reset_variables, partial(write_from_provider, stack_of(urn)))
+        async with self._open_ports() if is_membership else nullcontext():
+            await resource_of(urn).delete(state, self._call(urn))
+        if is_membership and self._require_own_vm:
+            await self._require_own_vm(urn_name(urn))
+
+    async def _take_snapshot(self, snapshot: "DestroySnapshot", urn: str) -> None:
+        """Every deletion waits for this. Pulumi deletes a machine only after its Membership, so none is gone yet."""
+        from talos_stacks.lifecycle.health.polling import WaitOptions  # these are slow to import
+        from talos_stacks.lifecycle.snapshots.storage import SnapshotError
+
+        try:
+            async with self._open_ports():
+                await snapshot.take(WaitOptions(report=self._call(urn).report))
+        except SnapshotError as error:
+            raise OperationError(f"no node was erased: {error}") from None
+
+    async def cancel(self) -> None:
+        """Cancel the running operations after an interrupt. The next update resumes them."""
+        for task in self._running:
+            task.cancel()
+
+    def _remember_control_planes(self, values: Mapping[str, Any]) -> None:
+        """Collect the nodes that can proxy. As configuration, they would change the provider of every stack."""
+        for key in ("controlPlanes", "nodes"):
+            entries = values.get(key)
+            for entry in entries if isinstance(entries, list) else ():
+                is_known = isinstance(entry, Mapping) and isinstance(entry.get("address"), str)
+                if is_known and entry.get("machineType") != "worker" and not entry.get("kubeadm"):
+                    self._control_planes[entry["address"]] = None
+
+    def _use_routes(self) -> None:
+        from talos_stacks.clients.talos import address_map
+
+        named = json.loads(self._credentials.get(_REMOTE_ACCESS, "{}"))
+        proxies = address_map.Proxies(tuple(self._control_planes), **named)
+        address_map.use(json.loads(self._credentials.get(_ADDRESS_MAP, "{}")), proxies)
+
+    def _call(self, urn: str) -> Call:
+        self._use_routes()
+        cloud, checks = self._credentials.get(_CLOUD, ""), HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, ""))
+        removal = json.loads(self._credentials.get(REMOVAL, "{}"))
+        report = partial(self._log.info, urn)
+        return Call(
+            identity=self._load_credentials,
+            report=report,
+            keys=self._keys,
+            cloud=cloud,
+            health_checks=checks,
+            removal=removal,
+            roster=self._roster,
+            stack=stack_of(urn),
+            warned=self._warned,
+            reset_guard=self._reset_guard,
+        )
+
+    def _load_credentials(self) -> Any:
+        from talos_stacks.clients.talos import Credentials
+        from talos_stacks.clients.talos.credentials import KubeadmCredentials
+
+        missing = [name for name in _CREDENTIALS if name not in self._credentials]
+        if missing:
+            raise OperationError(f"the provider configuration is missing {', '.join(missing)}")
+        encoded = {name: value.encode() for name, value in self._credentials.items()}
+        kubeadm = [encoded[name] for name in _KUBEADM if name in encoded]
+        access = KubeadmCredentials.of(*kubeadm) if kubeadm else None
+        roster = self._roster.for_updates()
+        return Credentials(encoded["ca"], encoded["crt"], encoded["key"], kubeadm=access, roster=roster)
+
+    async def _interruptible(self, work: Coroutine[Any, Any, T]) -> T:
+        task = asyncio.create_task(work)
+        self._running.add(task)
+        try:
+            return await task
+        finally:
+            self._running.discard(task)
 
 
 class Servicer(ProviderServicer):

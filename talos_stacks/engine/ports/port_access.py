@@ -13,6 +13,7 @@ from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.invocation import Invocation
 from talos_stacks.engine.launcher import Launch, Runner
 from talos_stacks.engine.lock_holders import ForeignLockError
+from talos_stacks.engine.pending_operations import OrphanError
 from talos_stacks.engine.ports.port_forwards import (
     PortForwards,
     Purpose,
@@ -22,7 +23,6 @@ from talos_stacks.engine.ports.port_forwards import (
     print_notice,
 )
 from talos_stacks.engine.ports.port_keeper import PortKeeper, PortRequest
-from talos_stacks.engine.recovery.pending_operations import OrphanError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.topology import TopologyError, load

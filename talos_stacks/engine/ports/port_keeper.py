@@ -26,10 +26,10 @@ from typing import IO, Any, Self
 
 from talos_stacks.core.secrets.masking import add_secrets, mask
 from talos_stacks.engine.engine import Engine
+from talos_stacks.engine.launcher import STOP_SIGNALS
 from talos_stacks.engine.plain_hints import address_plain_hints
 from talos_stacks.engine.ports.port_forwards import PortForwards, Purpose
 from talos_stacks.engine.processes import is_running
-from talos_stacks.engine.signals import STOP_SIGNALS
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.topology import load

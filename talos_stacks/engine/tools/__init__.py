@@ -18,14 +18,19 @@ from pathlib import Path
 from talos_stacks.core.environment import user_cache
 from talos_stacks.engine.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch
 from talos_stacks.engine.tools.build import BuildPlan, ToolError, build
-from talos_stacks.engine.tools.checksums import RECEIPT, record_checksums, require_agreement
-from talos_stacks.engine.tools.release import Release, current_platform, parse_checksums, read_pins
-from talos_stacks.engine.tools.settings import (
+from talos_stacks.engine.tools.sources import (
     DOWNLOADS_VARIABLE,
     FALLBACK_VARIABLE,
     PIN_VARIABLE,
+    RECEIPT,
+    Release,
+    current_platform,
     download_host,
     is_fallback_allowed,
+    parse_checksums,
+    read_pins,
+    record_checksums,
+    require_agreement,
     requires_pinned_pulumi,
 )
 
@@ -143,7 +148,7 @@ def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
     """Download a tool, or else build it. ``problem`` says why the one on PATH cannot be used."""
     source, page = tool.released_with or tool, ""
     if source.release:
-        from talos_stacks.engine.tools.transfer import UnavailableError  # httpx is slow to import
+        from talos_stacks.engine.tools.download import UnavailableError  # httpx is slow to import
 
         page = source.release.page(source.version)
         try:
@@ -164,8 +169,7 @@ def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
 
 def _download(tool: Tool, release: Release, report: Callable[[str], None]) -> Path:
     """Put the release with a tool into the cache, and return the tool's path. Raises UnavailableError or ToolError."""
-    from talos_stacks.engine.tools.download import DownloadPlan, download
-    from talos_stacks.engine.tools.transfer import UnavailableError
+    from talos_stacks.engine.tools.download import DownloadPlan, UnavailableError, download
 
     source = tool.released_with or tool
     if not (host := download_host()):

@@ -19,8 +19,7 @@ from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import plugin_pb2, provider_pb2, provider_pb2_grpc, status_pb2
 from pulumi.runtime.proto import provider_pb2 as proto
 
-from talos_stacks.engine.plugin.log import EngineLog
-from talos_stacks.engine.plugin.process import engine_address, serve_plugin
+from talos_stacks.engine.plugin.process import EngineLog, engine_address, serve_plugin
 from talos_stacks.simulator import control
 from talos_stacks.simulator.fake_providers import terraform
 from talos_stacks.simulator.fake_providers.resource import (

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.engine.tools import HELM, PULUMI, Tool
-from talos_stacks.engine.tools.release import Release
+from talos_stacks.engine.tools.sources import Release
 
 ETCD = Tool(
     name="etcd",

@@ -10,9 +10,9 @@ from pulumi.provider.experimental.property_value import PropertyValue
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine import invocation
-from talos_stacks.engine.plugin.plugin import Plugin
 from talos_stacks.engine.plugin.resources import RESOURCES
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.engine.plugin.resources.nodes import MembershipResource
+from talos_stacks.engine.plugin.server import Plugin
 from talos_stacks.state import StateIndex
 from tests.cli.destroy.support import CLUSTER, DESTROY
 from tests.cli.states import secret

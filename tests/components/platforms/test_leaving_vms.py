@@ -11,9 +11,9 @@ from pulumi.provider.experimental.provider import DeleteRequest, InvokeRequest
 from talos_stacks.clients.proxmox import NO_ROUTE, Client, ProxmoxError
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
-from talos_stacks.engine.plugin.log import EngineLog
-from talos_stacks.engine.plugin.plugin import Plugin
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.engine.plugin.process import EngineLog
+from talos_stacks.engine.plugin.resources.nodes import MembershipResource
+from talos_stacks.engine.plugin.server import Plugin
 from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.components.mocked import Mocks

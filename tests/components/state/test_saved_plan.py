@@ -11,7 +11,7 @@ from talos_stacks.components.state.saved_plan import is_allowed_by_plan, planned
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import Invocation
-from talos_stacks.engine.saved_plans.plan_origin import PlanOrigin
+from talos_stacks.engine.saved_plans import PlanOrigin
 from talos_stacks.state import StateIndex
 from talos_stacks.state.update_records import WRITTEN_BY
 from tests.components.mocked import requests

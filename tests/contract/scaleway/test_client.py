@@ -10,7 +10,7 @@ from talos_stacks.clients import scaleway
 from talos_stacks.clients.scaleway import Client, Gateway, PatRule, ScalewayError, default_routes
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.ports import PortForward
-from talos_stacks.engine.recovery.pending_operations import OrphanError
+from talos_stacks.engine.pending_operations import OrphanError
 from talos_stacks.platforms.scaleway.network_users import require_unused_network
 from tests.advice.reading import named_in
 from tests.contract.scaleway.recordings import (

@@ -9,8 +9,8 @@ import subprocess
 import sys
 from contextlib import contextmanager
 
-from talos_stacks.engine.shims import write_language_host, write_script
 from talos_stacks.engine.tools.plugins import PLUGINS
+from talos_stacks.engine.tools.shims import write_language_host, write_script
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab.exec import wrap_command
 from tests.e2e.support.installation import copy_repository

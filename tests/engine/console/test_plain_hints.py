@@ -11,10 +11,10 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
 from talos_stacks.engine import invocation, plain_hints
 from talos_stacks.engine.plain_hints import address_plain_hints
-from talos_stacks.engine.plugin.log import EngineLog
+from talos_stacks.engine.plugin.process import EngineLog
 from talos_stacks.engine.plugin.server import Servicer
-from talos_stacks.engine.shims import write_script
 from talos_stacks.engine.stack import run_pulumi
+from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE
 from talos_stacks.state.proxmox import MIGRATE
 from tests.checkout import ROOT

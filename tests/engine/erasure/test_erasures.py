@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.erasure.erasures import find_erasures
+from talos_stacks.engine.erasures import find_erasures
 from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.preview import run_preview
-from talos_stacks.engine.saved_plans.saved_erasures import require_saved, save_erasures
+from talos_stacks.engine.saved_plans import require_saved, save_erasures
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.state.erasures import erasure_key

@@ -11,8 +11,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.plugin.resources.base import Call, Values
-from talos_stacks.engine.plugin.resources.departure import DepartureResource
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.engine.plugin.resources.nodes import DepartureResource, MembershipResource
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.order import machine_turn

@@ -7,10 +7,9 @@ from pulumi.runtime import rpc
 from pulumi.runtime.proto import provider_pb2
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.plugin.log import EngineLog
-from talos_stacks.engine.plugin.plugin import Plugin
+from talos_stacks.engine.plugin.process import EngineLog
 from talos_stacks.engine.plugin.resources import resource_of
-from talos_stacks.engine.plugin.server import Servicer
+from talos_stacks.engine.plugin.server import Plugin, Servicer
 
 
 async def test_provider_leaves_it_to_pulumi_to_mark_the_outputs_of_secret_inputs():

@@ -4,7 +4,7 @@ from google.protobuf.struct_pb2 import Struct
 from pulumi.provider.experimental.property_value import PropertyValue
 from pulumi.runtime import rpc
 
-from talos_stacks.engine.plugin.values import plain
+from talos_stacks.engine.plugin.server import plain
 from talos_stacks.lifecycle.unknown import UNKNOWN
 
 

@@ -7,14 +7,15 @@ import pytest
 
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import OPEN_PORTS
-from talos_stacks.engine.plugin import refresh, unrefreshed
-from talos_stacks.engine.plugin.plugin import Plugin
-from talos_stacks.engine.plugin.resources.kubernetes import KubernetesResource
-from talos_stacks.engine.plugin.resources.manifests import ManifestsResource
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
-from talos_stacks.engine.plugin.resources.release import ReleaseResource
-from talos_stacks.engine.plugin.resources.secrets import ManifestSecretsResource
-from talos_stacks.engine.plugin.resources.talos_access import TalosAccessResource
+from talos_stacks.engine.plugin import refresh
+from talos_stacks.engine.plugin.resources.cluster import (
+    KubernetesResource,
+    ManifestSecretsResource,
+    ManifestsResource,
+    TalosAccessResource,
+)
+from talos_stacks.engine.plugin.resources.nodes import MembershipResource, ReleaseResource
+from talos_stacks.engine.plugin.server import Plugin
 from talos_stacks.state.report import report_file
 from tests.lifecycle.talos_upgrade.samples import inputs
 from tests.memory_cluster.errors import HttpError
@@ -32,7 +33,7 @@ def memory(empty_memory):
 def flags(monkeypatch):
     """The flags of the Pulumi command."""
     given = []
-    monkeypatch.setattr(unrefreshed, "is_enabled", given.__contains__)
+    monkeypatch.setattr(refresh, "is_enabled", given.__contains__)
     return given
 
 

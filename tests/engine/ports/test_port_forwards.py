@@ -13,6 +13,7 @@ import pytest
 
 from talos_stacks.core.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS
 from talos_stacks.core.ports import PortForward
+from talos_stacks.engine import recovery
 from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.lock_holders import LockHolder, require_dead_holders
@@ -21,7 +22,6 @@ from talos_stacks.engine.ports.port_access import open_ports, run_with_open_port
 from talos_stacks.engine.ports.port_forwards import Purpose, open_since
 from talos_stacks.engine.ports.port_keeper import PortKeeper, PortRequest
 from talos_stacks.engine.ports.port_leases import LeaseKind
-from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.gateway import Gateway, PortForwardError
 from talos_stacks.state import StateIndex
@@ -255,8 +255,10 @@ def test_recovery_that_stops_at_a_lock_closes_the_ports_of_an_abandoned_lease(ha
     if not has_lease:
         asyncio.run(update._leases.release())
     runner = LockHolder("runner", 1, "ci@runner")
-    monkeypatch.setattr(recover, "recover", lambda stack, force, *_, **__: require_dead_holders(stack, [runner], force))
-    assert recover.run(cloud.stack, force=False, restore="") == 1
+    monkeypatch.setattr(
+        recovery, "recover", lambda stack, force, *_, **__: require_dead_holders(stack, [runner], force)
+    )
+    assert recovery.run(cloud.stack, force=False, restore="") == 1
     assert "small is locked (ci@runner)" in capfd.readouterr().err
     assert asyncio.run(cloud.reachable()) == (set() if has_lease else ALL_PORTS)
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.provider_credentials.credential_copies import StackCredentials, replaced_logins, with_inputs
+from talos_stacks.engine.credential_copies import StackCredentials, replaced_logins, with_inputs
 from talos_stacks.state import StateIndex, reveal
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.states import secret

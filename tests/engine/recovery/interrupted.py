@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.engine.recovery.pending_operations import clean_up_operation
+from talos_stacks.engine.pending_operations import clean_up_operation
 from talos_stacks.engine.stack import PulumiStack
 
 TAGS = ["talos-stacks", "stack=staging"]

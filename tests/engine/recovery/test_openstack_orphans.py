@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from talos_stacks.clients.openstack import Session
-from talos_stacks.engine.recovery.pending_operations import clean_up_operation
+from talos_stacks.engine.pending_operations import clean_up_operation
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.openstack import orphans
 

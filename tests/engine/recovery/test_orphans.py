@@ -6,7 +6,7 @@ from typing import Any
 import httpx
 import pytest
 
-from talos_stacks.engine.recovery.pending_operations import clean_up_operation
+from talos_stacks.engine.pending_operations import clean_up_operation
 from tests.engine.recovery.interrupted import IN_STATE, NETWORK, TAGS, InterruptedStack
 from tests.simulator.scaleway_api import answer_with
 

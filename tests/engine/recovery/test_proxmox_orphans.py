@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.recovery.pending_operations import clean_up_operation
+from talos_stacks.engine.pending_operations import clean_up_operation
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.proxmox import orphans
 from talos_stacks.state import StateIndex

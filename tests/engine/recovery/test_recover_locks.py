@@ -4,8 +4,8 @@ import os
 
 import pytest
 
+from talos_stacks.engine import recovery
 from talos_stacks.engine.processes import process_start
-from talos_stacks.engine.recovery import recover
 from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
 from tests.state.replacement import membership, release
 
@@ -23,7 +23,7 @@ ROUTES = {
 
 
 def run(pulumi, restore="", *, force=False):
-    return recover.run(pulumi.stack, force, restore)
+    return recovery.run(pulumi.stack, force, restore)
 
 
 def backend_of(pulumi):
@@ -72,7 +72,7 @@ def test_killed_update_is_recovered_in_one_run_without_force(fake_backend, route
     fake_backend.lock()
     assert run(fake_backend, route) == 0
     assert fake_backend.locks == list(fake_backend.files.iterdir()) == []
-    assert recover.recover(fake_backend.stack, force=False) == []
+    assert recovery.recover(fake_backend.stack, force=False) == []
 
 
 def test_no_update_is_canceled_in_a_stack_without_a_lock(fake_backend, route):
@@ -101,7 +101,7 @@ def test_force_does_not_cover_an_update_that_starts_before_the_repair(fake_backe
 def test_state_is_not_repaired_if_its_update_has_finished_meanwhile(fake_backend):
     fake_backend.state = SUPERSEDED
     fake_backend.before["refresh"] = [lambda: setattr(fake_backend, "state", {"resources": [ROOT]})]
-    assert recover.recover(fake_backend.stack, force=False) == []
+    assert recovery.recover(fake_backend.stack, force=False) == []
     assert fake_backend.changes == ["refresh"]
 
 

@@ -7,8 +7,9 @@ import httpx
 import pytest
 
 from talos_stacks.core import tokens
+from talos_stacks.engine import recovery
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.recovery.recover import recover, run
+from talos_stacks.engine.recovery import run
 from talos_stacks.state.update_records import WRITTEN_BY
 from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
 from tests.network import mock_http
@@ -42,7 +43,7 @@ def pulumi(fake_backend):
 )
 def test_backup_replaces_a_readable_state_only_if_it_is_named(pulumi, state, restore, expected):
     pulumi.state = state
-    actions = recover(pulumi.stack, force=False, restore=restore)
+    actions = recovery(pulumi.stack, force=False, restore=restore)
     assert (pulumi.state, len(actions)) == (expected, state != expected)
 
 
@@ -59,7 +60,7 @@ def test_backup_replaces_a_readable_state_only_if_it_is_named(pulumi, state, res
 def test_state_stays_without_a_valid_request_or_if_a_newer_release_wrote_it(pulumi, state, restore, fact):
     pulumi.state = state
     with pytest.raises(PulumiError, match=fact):
-        recover(pulumi.stack, force=True, restore=restore)
+        recovery(pulumi.stack, force=True, restore=restore)
     assert pulumi.changes == []
 
 
@@ -69,7 +70,7 @@ def test_stack_without_a_backup_is_not_created(fake_backend, is_cloud):
     if is_cloud:
         fake_backend.url = CLOUD
     with pytest.raises(PulumiError, match="--talosconfig") as raised:
-        recover(fake_backend.stack, force=True, restore="yes")
+        recovery(fake_backend.stack, force=True, restore="yes")
     assert (fake_backend.changes, "stack history" in str(raised.value)) == ([], is_cloud)
 
 
@@ -78,15 +79,15 @@ def test_stack_of_another_organization_is_not_called_lost(pulumi):
     pulumi.url = CLOUD
     pulumi.other_stacks = ["team/own/trial"]
     with pytest.raises(PulumiError, match="--stack team/trial"):
-        recover(pulumi.stack, force=True, restore="yes")
+        recovery(pulumi.stack, force=True, restore="yes")
     assert pulumi.changes == []
 
 
 def test_backups_of_an_empty_state_are_named_but_not_restored(fake_backend):
     fake_backend.state = {}
-    assert recover(fake_backend.stack, force=False) == []
+    assert recovery(fake_backend.stack, force=False) == []
     fake_backend.back_up(CURRENT, LATER)
-    (hint,) = recover(fake_backend.stack, force=False, restore="yes")
+    (hint,) = recovery(fake_backend.stack, force=False, restore="yes")
     assert f"--restore {LATER}" in hint and "import" not in fake_backend.changes
 
 
@@ -117,7 +118,7 @@ def test_leftover_entry_is_removed_only_after_a_copy(pulumi, marks, tmp_path):
 )
 def test_only_a_creation_that_cannot_be_repeated_may_leave_an_orphan(pulumi, operation, type_token, may_be_orphan):
     pulumi.state["pending_operations"] = [{"type": operation, "resource": entry(type_token)}]
-    cleared, *advice = recover(pulumi.stack, force=False)
+    cleared, *advice = recovery(pulumi.stack, force=False)
     assert type_token in cleared and len(advice) == may_be_orphan
     assert all(type_token.rpartition(":")[2] in line for line in advice)
 
@@ -149,7 +150,7 @@ def test_stack_is_ready_only_once_its_leftover_ports_are_closed(pulumi, code, mo
 
 def test_credential_that_cannot_be_stored_hides_no_cleared_operation(pulumi, monkeypatch, capsys):
     monkeypatch.setattr(
-        "talos_stacks.engine.provider_credentials.credentials.find_outdated",
+        "talos_stacks.engine.credentials.find_outdated",
         Mock(side_effect=PulumiError("HTTP 503")),
     )
     pulumi.state["pending_operations"] = [{"type": "updating", "resource": vm(1)}]

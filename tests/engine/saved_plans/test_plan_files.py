@@ -6,8 +6,7 @@ import pytest
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.saved_plans.plan_origin import require_fresh
-from talos_stacks.engine.saved_plans.plans import enforcing_options, saving_plan
+from talos_stacks.engine.saved_plans import enforcing_options, require_fresh, saving_plan
 from talos_stacks.state.report import ProgramReport
 from tests.cli.memory_pulumi import ROOT
 from tests.cli.updates import step

@@ -18,8 +18,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
 from talos_stacks.engine.plugin.resources.base import Call
-from talos_stacks.engine.plugin.resources.bootstrap_manifests import BootstrapManifestsResource
-from talos_stacks.engine.plugin.resources.manifests import ManifestsResource
+from talos_stacks.engine.plugin.resources.cluster import BootstrapManifestsResource, ManifestsResource
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
 from talos_stacks.lifecycle.health.polling import ONE_TRY, Backoff
 from talos_stacks.lifecycle.manifests import unverified

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.engine.plugin.resources.nodes import MembershipResource
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.unknown import UNKNOWN
 

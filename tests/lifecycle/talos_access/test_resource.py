@@ -10,7 +10,7 @@ from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Call, Values
-from talos_stacks.engine.plugin.resources.talos_access import TalosAccessResource
+from talos_stacks.engine.plugin.resources.cluster import TalosAccessResource
 from talos_stacks.lifecycle.health.polling import Backoff
 from tests.clients.kubernetes.store import Store
 

@@ -12,7 +12,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
 from talos_stacks.engine.plugin.resources.base import Call
-from talos_stacks.engine.plugin.resources.release import ReleaseResource
+from talos_stacks.engine.plugin.resources.nodes import ReleaseResource
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.engine.destroy.kept_secrets import keep_secrets, read_kept_secrets
+from talos_stacks.engine.destroy.snapshot import keep_secrets, read_kept_secrets
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import generate_secrets

@@ -8,7 +8,7 @@ equivalent:
   talos_stacks/cli/commands/up/stack_update.py:
     'apply_update never plan.has_steps': A plan with steps passes its question only with --yes or a terminal, the other two operands.
     '_end_without_update always plan.changes': A plan without a preview counts as having steps, so it never gets here.
-  talos_stacks/engine/erasure/erasures.py:
+  talos_stacks/engine/erasures.py:
     '_reset_machines always memberships': Without a step for a Membership, nothing reads the unclaimed nodes.
 wording:
   talos_stacks/cli/commands/up/stack_update.py:

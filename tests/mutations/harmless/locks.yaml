@@ -1,3 +1,3 @@
 equivalent:
-  talos_stacks/engine/recovery/recover.py:
+  talos_stacks/engine/recovery.py:
     'recover always Leftovers(deployment)': It only saves an export, because _repair looks for leftovers again.

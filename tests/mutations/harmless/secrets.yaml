@@ -23,5 +23,5 @@ equivalent:
 wording:
   talos_stacks/machineconfig/redaction.py:
     '__hash__ skipped raise TypeError("a redacted value is not hashable")': Python raises its own TypeError for a hash of None.
-  talos_stacks/engine/provider_credentials/credentials.py:
+  talos_stacks/engine/credentials.py:
     'description always self.certificates': The message also names a certificate that was not renewed. The same inputs are stored.

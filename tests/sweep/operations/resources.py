@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.gen.resources_pb2 import ManifestSpec
 from talos_stacks.clients.talos.machine_config import images, tag
 from talos_stacks.core import tokens
 from talos_stacks.engine.plugin.resources import RESOURCES
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
+from talos_stacks.engine.plugin.resources.nodes import MembershipResource
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.node.spec import Outage

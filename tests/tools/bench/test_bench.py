@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.engine import language_host
+from talos_stacks.engine.tools import language_host
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
@@ -48,7 +48,7 @@ def test_quick_benchmark_writes_tables(tmp_path: Path) -> None:
     [
         ("/tools/pulumi --cwd /project preview", "engine"),
         (f"python -P {language_host.__file__} 127.0.0.1:4000", "program"),
-        ("python -u /talos_stacks/engine/pulumi-language-python-exec.py", "program"),
+        ("python -u /talos_stacks/engine/tools/pulumi-language-python-exec.py", "program"),
         ("python -P -m talos_stacks.engine.plugin 127.0.0.1:4000", "lifecycle provider"),
         ("python -P -m talos_stacks.simulator.fake_providers talos", "plugin"),
         ("python -P -m talos_stacks.simulator.lab.simulation bench", "simulator"),

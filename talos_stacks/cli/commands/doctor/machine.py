@@ -9,9 +9,9 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.deployed.plugins import find, package_version
-from talos_stacks.engine.shims import find_language_host
 from talos_stacks.engine.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
-from talos_stacks.engine.tools.settings import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
+from talos_stacks.engine.tools.shims import find_language_host
+from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load

@@ -14,7 +14,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.destroy.kept_secrets import read_kept_secrets
+from talos_stacks.engine.destroy.snapshot import read_kept_secrets
 from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for

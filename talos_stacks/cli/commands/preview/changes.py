@@ -14,10 +14,10 @@ from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.erasure.erasures import find_erasures
+from talos_stacks.engine.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
 from talos_stacks.engine.preview import PulumiPreview
-from talos_stacks.engine.saved_plans.saved_erasures import plan_file
+from talos_stacks.engine.saved_plans import plan_file
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes

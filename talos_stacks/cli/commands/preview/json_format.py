@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
-from talos_stacks.engine.erasure.erasures import Erasure
+from talos_stacks.engine.erasures import Erasure
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm, describe_change

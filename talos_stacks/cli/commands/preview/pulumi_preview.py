@@ -36,13 +36,13 @@ def preview_update(
 def saving_plan(stack: StackFile, file: Path) -> Iterator[tuple[StateIndex, PulumiPreview]]:
     """Yield the state and the preview of the next update, and save its plan if the block succeeds too."""
     from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes  # these are slow to import
-    from talos_stacks.engine.saved_plans import plans
+    from talos_stacks.engine import saved_plans
 
     def wait_for_nodes() -> None:
         with suppress(CliError):  # The preview reports a node that it cannot query.
             wait_for_unfinished_nodes(stack)
 
-    with as_cli_error(), plans.saving_plan(_target(stack), file, wait_for_nodes) as planned:
+    with as_cli_error(), saved_plans.saving_plan(_target(stack), file, wait_for_nodes) as planned:
         yield planned
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.erasure.erasures import Erasure, descriptions_of
+from talos_stacks.engine.erasures import Erasure, descriptions_of
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind
 from talos_stacks.machineconfig.value_changes import ValueChange

@@ -9,8 +9,8 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import recovery
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import PulumiStack
 
 _ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
@@ -80,7 +80,7 @@ def run(options: argparse.Namespace) -> int:
             return forget_vm(stack, target, options.forget_vm)
         return accept_vm(stack, target, options.accept_vm)
     if options.talosconfig is None:
-        return recover.run(
+        return recovery.run(
             target, options.force, options.restore, lambda: uncordon(target), may_leave_orphans=options.leave_orphans
         )
     if options.restore:

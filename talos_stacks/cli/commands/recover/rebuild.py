@@ -19,11 +19,11 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import Roster
+from talos_stacks.engine import recovery
 from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
-from talos_stacks.engine.recovery import recover
 from talos_stacks.engine.stack import NO_STACK, PulumiStack
 from talos_stacks.engine.stack_errors import CORRUPT_STATE
 from talos_stacks.findings import join_names, plural
@@ -110,7 +110,7 @@ def _read_through_gateway(target: PulumiStack, topology: Topology, roster: Roste
     """Return the secrets. The stack is created early only if its config has the key that opens the gateway."""
     if not topology.platform.has_managed_forwards:
         return read_secrets(topology, roster, credentials)
-    recover.create_if_missing(target)
+    recovery.create_if_missing(target)
     with port_access.open_ports(target, Purpose.REBUILD):
         return read_secrets(topology, roster, credentials)
 
@@ -129,12 +129,12 @@ def _prepare_state(
             f" `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`, and then this command again"
         )
     if deployment is None or has_other_secrets:
-        recover.replace_state(target, {}, force)
+        recovery.replace_state(target, {}, force)
         print_result("==> discarded a state that was unreadable or had other secrets than the cluster")
-    recover.create_if_missing(target)
+    recovery.create_if_missing(target)
     backend.set_secret(stack, RECOVERED_SECRETS_KEY, write_secrets_yaml(bundle))
     if force:  # the update itself removes only a lock whose holder is known to be dead
-        recover.recover(target, force)
+        recovery.recover(target, force)
 
 
 def _forget_nodes(target: PulumiStack, *, force: bool) -> None:
@@ -146,7 +146,7 @@ def _forget_nodes(target: PulumiStack, *, force: bool) -> None:
     state = StateIndex.of_deployment(deployment)
     remaining = state.without(lambda resource: resource.is_within(tokens.CLUSTER) and _belongs_to_nodes(resource))
     if len(remaining) < len(state):
-        recover.replace_state(target, {**deployment, "resources": remaining}, force)
+        recovery.replace_state(target, {**deployment, "resources": remaining}, force)
         print_result("==> removed the nodes of an unfinished attempt from the state; no machine was changed")
 
 

@@ -5,9 +5,9 @@ from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.lock_holders import require_unlocked
-from talos_stacks.engine.provider_credentials.credentials import store_credentials
-from talos_stacks.engine.recovery.pending_operations import has_orphans
+from talos_stacks.engine.pending_operations import has_orphans
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import did_you_mean
 from talos_stacks.platforms.proxmox.guests import MANUAL, VmIdentity, find_guests, forget_command, proxmox_vms

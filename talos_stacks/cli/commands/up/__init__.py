@@ -27,8 +27,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.flags import flag_names, flag_values, without_flag
-from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE, require_fresh
-from talos_stacks.engine.saved_plans.saved_erasures import plan_file
+from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file, require_fresh
 from talos_stacks.engine.stack_errors import precheck_error
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}

@@ -30,8 +30,7 @@ from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command, address_hints, hints_for
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.saved_plans.plan_origin import SINGLE_USE
-from talos_stacks.engine.saved_plans.saved_erasures import plan_file
+from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
 from talos_stacks.findings import join_names
 
 

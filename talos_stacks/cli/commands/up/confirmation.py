@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.output.plan_text import format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result
-from talos_stacks.engine.erasure.erasures import descriptions_of, find_erasures
+from talos_stacks.engine.erasures import descriptions_of, find_erasures
 from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.state import StateIndex
 

@@ -10,7 +10,7 @@ from typing import Self
 
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.saved_plans.file_digests import digest_each_file
+from talos_stacks.engine.saved_plans import digest_each_file
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex, StateResource
 

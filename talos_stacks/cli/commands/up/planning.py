@@ -32,13 +32,11 @@ from talos_stacks.core.internal_variables import (
     PRECEDES_UPDATE,
     REVERT_EDITS,
 )
-from talos_stacks.engine.erasure.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.engine.credentials import store_credentials
+from talos_stacks.engine.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
+from talos_stacks.engine.invocation import named_for_replacement, tolerating_deletion
 from talos_stacks.engine.preview import PulumiPreview
-from talos_stacks.engine.provider_credentials.credentials import store_credentials
-from talos_stacks.engine.replace_targets import named_for_replacement, tolerating_deletion
-from talos_stacks.engine.saved_plans.plan_origin import require_fresh
-from talos_stacks.engine.saved_plans.plans import enforcing_options
-from talos_stacks.engine.saved_plans.saved_erasures import require_saved
+from talos_stacks.engine.saved_plans import enforcing_options, require_fresh, require_saved
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.update_records import has_unfinished_update, needs_nodes_for_preview, needs_refresh

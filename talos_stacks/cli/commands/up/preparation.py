@@ -17,12 +17,12 @@ from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import recovery
 from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
+from talos_stacks.engine.pending_operations import can_leave_orphan
 from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
-from talos_stacks.engine.recovery import recover
-from talos_stacks.engine.recovery.pending_operations import can_leave_orphan
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud
 from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.findings import join_names
@@ -74,7 +74,7 @@ def recover_dead_update(target: PulumiStack, *, yes: bool) -> None:
     if any(map(can_leave_orphan, operations)):
         confirm_recovery(target, operations, confirm)
     with closing_ports_if_locked(target):
-        actions = recover.recover(target, force=False)
+        actions = recovery.recover(target, force=False)
     print_result("\n    ".join([f"==> recovered {target.name} from an update that did not finish", *actions]))
     close_leftover_ports(target)  # the user may yet decline the update
 

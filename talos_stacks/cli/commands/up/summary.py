@@ -13,8 +13,8 @@ from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.console.wrapping import keep_whole, wrap
 from talos_stacks.core.progress import ProgressEvent
-from talos_stacks.engine.offline_hosts import next_steps
-from talos_stacks.engine.provider_credentials.credential_hints import credential_hints
+from talos_stacks.engine.preview import next_steps
+from talos_stacks.engine.stack_errors import credential_hints
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 

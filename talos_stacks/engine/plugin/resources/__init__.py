@@ -1,23 +1,21 @@
-"""The provider's resources. Each module has one subclass of ``base.Resource``."""
+"""The provider's resources. Each is a subclass of ``base.Resource``."""
 
 from collections.abc import Mapping
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Resource
-from talos_stacks.engine.plugin.resources.bootstrap_manifests import BootstrapManifestsResource
-from talos_stacks.engine.plugin.resources.departure import DepartureResource
-from talos_stacks.engine.plugin.resources.guard import GuardResource
-from talos_stacks.engine.plugin.resources.image_file import ImageFileResource
-from talos_stacks.engine.plugin.resources.kubernetes import KubernetesResource
-from talos_stacks.engine.plugin.resources.manifests import ManifestsResource
-from talos_stacks.engine.plugin.resources.membership import MembershipResource
-from talos_stacks.engine.plugin.resources.password import PasswordResource
-from talos_stacks.engine.plugin.resources.release import ReleaseResource
-from talos_stacks.engine.plugin.resources.rotated_secrets import RotatedSecretsResource
-from talos_stacks.engine.plugin.resources.rotation import RotationResource
-from talos_stacks.engine.plugin.resources.secrets import ManifestSecretsResource
-from talos_stacks.engine.plugin.resources.talos_access import TalosAccessResource
+from talos_stacks.engine.plugin.resources.cluster import (
+    BootstrapManifestsResource,
+    KubernetesResource,
+    ManifestSecretsResource,
+    ManifestsResource,
+    RotatedSecretsResource,
+    RotationResource,
+    TalosAccessResource,
+)
+from talos_stacks.engine.plugin.resources.nodes import DepartureResource, MembershipResource, ReleaseResource
+from talos_stacks.engine.plugin.resources.platform import GuardResource, ImageFileResource, PasswordResource
 
 RESOURCES: Mapping[str, Resource] = {
     tokens.BOOTSTRAP_MANIFESTS: BootstrapManifestsResource(),

@@ -1,4 +1,4 @@
-"""Run one Pulumi program for ``talos_stacks/engine/language_host.py``, in the project's virtual environment.
+"""Run one Pulumi program for ``talos_stacks/engine/tools/language_host.py``, in the project's virtual environment.
 
 The first argument is the SDK's settings as JSON, the second is the program. The stack's configuration is in the
 environment. The rules follow Pulumi's script of the same name (sdk/python/cmd, v3.281.0). This file imports nothing

@@ -1,8 +1,13 @@
-"""Make a stack usable again after an interrupted update."""
+"""Make a stack usable again after an interrupted update: its lock, its pending operations and its state."""
 
+import json
+import os
 import sys
-from collections.abc import Callable, Sequence
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.core import tokens
@@ -16,22 +21,34 @@ from talos_stacks.engine.lock_holders import (
     require_dead_holders,
 )
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.recovery.pending_operations import (
-    OrphanError,
-    clean_up,
-    has_orphans,
-    require_access_to_orphans,
-)
-from talos_stacks.engine.stack import NO_STACK, PulumiStack, combined_output, project_name
+from talos_stacks.engine.pending_operations import OrphanError, clean_up, has_orphans, require_access_to_orphans
+from talos_stacks.engine.stack import NO_STACK, PulumiStack, combined_output, project_folder, project_name
 from talos_stacks.engine.stack_errors import CORRUPT_STATE, LOCKED, explain_error
-from talos_stacks.engine.state_copy import save_copy
 from talos_stacks.engine.statefiles import SCHEME, StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers
 
 if TYPE_CHECKING:
-    from talos_stacks.engine.recovery.state_backups import StateBackup
+    from talos_stacks.engine.state_store import StateBackup
+
+
+def save_copy(stack: PulumiStack, deployment: Mapping[str, Any]) -> Path:
+    """Write a state, whose secrets are encrypted, to a private file that Git ignores. Raises PulumiError."""
+    folder = project_folder(stack.folder) / ".engine" / "states"
+    prefix = f"{stack.short_name}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}-"
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        (folder / ".gitignore").write_text("*\n", encoding="utf-8")
+        descriptor, name = tempfile.mkstemp(".json", prefix, folder)
+        with os.fdopen(descriptor, "w", encoding="utf-8") as file:
+            json.dump({"version": 3, "deployment": deployment}, file)
+    except OSError as error:
+        raise PulumiError(
+            f"the state of {stack.name} needs a repair, and was not changed, because no copy of it can be written to"
+            f" {folder}: {error.strerror}; make that folder writable"
+        ) from None
+    return Path(name)
 
 
 def recover(stack: PulumiStack, force: bool, restore: str = "", *, may_leave_orphans: bool = False) -> list[str]:
@@ -106,7 +123,7 @@ def _repair_invalid(
 
 
 def _store_credentials(stack: PulumiStack) -> list[str]:
-    from talos_stacks.engine.provider_credentials.credentials import store_credentials  # slow to import
+    from talos_stacks.engine.credentials import store_credentials  # slow to import
 
     return store_credentials(stack)
 
@@ -156,9 +173,9 @@ def _refresh_root(stack: PulumiStack, deployment: dict[str, Any], option: str) -
 
 def _list_backups(stack: PulumiStack, url: str) -> "list[StateBackup]":
     """Return the newest readable backups, or none if the backend does not expose its files. Raises PulumiError."""
-    from talos_stacks.engine.recovery import state_backups  # takes 0.1 s to import, and is rarely needed
+    from talos_stacks.engine import state_store  # takes 0.1 s to import, and is rarely needed
 
-    return state_backups.newest_backups(url, stack.short_name, project=project_name(stack.folder))
+    return state_store.newest_backups(url, stack.short_name, project=project_name(stack.folder))
 
 
 def _describe_empty_state(stack: PulumiStack, url: str) -> list[str]:

@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.erasure.vm_values import stored_machine
 from talos_stacks.engine.preview import PreviewStep
+from talos_stacks.platforms.proxmox.vm_values import stored_machine
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.erasures import (
     describe_foundation_data,

@@ -1,9 +1,14 @@
-"""The Membership resource, whose deletion removes a node from the cluster."""
+"""The resources of one node: its membership, its Talos release, and the removal of a kubeadm machine.
 
+Deleting a Membership removes its node from the cluster. Updating a Release upgrades Talos, and deleting one changes
+nothing on the node. Creating a Departure removes one machine of a kubeadm cluster.
+"""
+
+import asyncio
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
@@ -11,13 +16,21 @@ from talos_stacks.core import progress, tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
-from talos_stacks.lifecycle.node.spec import HOLD
+from talos_stacks.lifecycle.kubeadm_removal import spec as kubeadm_spec
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
+from talos_stacks.lifecycle.node.annotations import marker_in
+from talos_stacks.lifecycle.node.spec import HOLD, read_machine
 from talos_stacks.lifecycle.node_removal import spec as removal_spec
 from talos_stacks.lifecycle.node_removal.order import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membership
+from talos_stacks.lifecycle.talos_upgrade import spec as talos_upgrade_spec
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
-from talos_stacks.state.properties import MACHINE
+from talos_stacks.state.properties import BACK, MACHINE
+
+if TYPE_CHECKING:
+    from talos_stacks.clients.kubernetes import Node  # slow to import, and a preview does not need it
 
 
 class MembershipResource(Resource):
@@ -67,7 +80,7 @@ class MembershipResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the node was reset, was reverted to kubeadm, or was removed from etcd."""
         from talos_stacks.engine.plugin import refresh
-        from talos_stacks.engine.plugin.unrefreshed import or_stored
+        from talos_stacks.engine.plugin.refresh import or_stored
 
         membership = Membership.of(state)
         answer = await refresh.membership(membership, call.credentials, stack=call.stack)
@@ -119,3 +132,92 @@ class MembershipResource(Resource):
         names = {node["node"] for node in self._control_planes}  # one of them may have moved
         earlier = (node for node in recorded if not node.get("kubeadm") and node["node"] not in names)
         return [*{node["address"]: node for node in (*earlier, *self._control_planes)}.values()]
+
+
+class ReleaseResource(Resource):
+    """The Talos version and schematic that a node runs."""
+
+    failures = staticmethod(talos_upgrade_spec.failures)
+
+    def __init__(self) -> None:
+        """The Nodes are listed once, for the refresh of all nodes."""
+        self._nodes: asyncio.Task[dict[str, Node] | None] | None = None
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Compare the inputs with the state, and reject an unsupported upgrade path."""
+        diffs = [] if inputs.get(HOLD) else talos_upgrade_spec.changed(state, inputs)
+        if diffs and (problem := talos_upgrade_spec.path_error(state, inputs)):
+            raise OperationError(f"{inputs['node']}: cannot install {inputs['version']}: {problem}")
+        return difference(diffs)
+
+    async def create(self, inputs: Values, call: Call) -> Values:
+        """Adopt a node that runs the target or is in maintenance mode, and upgrade any other."""
+        return await self._upgrade(inputs, call, adopt=True)
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Upgrade the node, or resume its upgrade."""
+        return await self._upgrade(inputs, call, adopt=False)
+
+    async def read(self, state: Values, call: Call) -> Values:
+        """Read the node's version and schematic, and detect an interrupted upgrade.
+
+        A cordon is shown as an output but causes no diff, because it is the operator's decision.
+        """
+        from talos_stacks.engine.plugin import refresh
+        from talos_stacks.engine.plugin.refresh import or_stored
+
+        machine = read_machine(state)
+        answer = await refresh.release(machine, call.credentials, stack=call.stack)
+        live = or_stored(answer, {}, machine.name, call.report, is_held=bool(state.get(HOLD)), warned=call.warned)
+        if not live:
+            return live
+        if self._nodes is None:
+            self._nodes = asyncio.create_task(
+                refresh.kubernetes_nodes(TalosInstallation.of(state).control_planes, call.credentials, call.report)
+            )
+        nodes = await asyncio.shield(self._nodes)
+        if nodes is None:  # without the Nodes, assume that a changed or interrupted upgrade is unfinished
+            is_unfinished = bool(talos_upgrade_spec.changed(state, live))
+            return {talos_upgrade_spec.UNFINISHED: is_unfinished or None, **live}
+        node = nodes.get(state["address"])
+        # A cordon without the marker may come from a config change, whose fix must not wait for this resource.
+        is_unfinished = bool(node and marker_in(node.annotations))
+        cordoned = bool(node and node.unschedulable)
+        return {talos_upgrade_spec.UNFINISHED: is_unfinished or None, "cordoned": cordoned or None, **live}
+
+    async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
+        from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
+
+        release = replace(TalosInstallation.of(inputs), health_checks=call.health_checks)
+        return await upgrade_node(release, call.credentials, call.report, adopt=adopt)
+
+
+class DepartureResource(Resource):
+    """Records that a kubeadm machine was removed. Changing its inputs afterwards has no effect."""
+
+    failures = staticmethod(kubeadm_spec.failures)
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Replace the resource, which repeats the removal, if a refresh found the machine running again."""
+        return difference([BACK] if state.get(BACK) else [], PropertyDiffKind.UPDATE_REPLACE)
+
+    async def create(self, inputs: Values, call: Call) -> Values:
+        """Remove the machine, or resume its removal."""
+        from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
+
+        removal = replace(KubeadmRemoval.of(inputs), health_checks=call.health_checks)
+        machine = removal.machine
+        if not may_erase(erasure_key(tokens.DEPARTURE, machine.name, machine.address)):
+            raise OperationError(describe_unconfirmed(f"{machine.name} ({machine.address})", "removed"))
+        await remove_kubeadm_machine(removal, call.credentials, call.report, call.cloud)
+        return {}
+
+    async def read(self, state: Values, call: Call) -> Values:
+        """Detect whether the machine was started again."""
+        from talos_stacks.engine.plugin.refresh import or_stored
+        from talos_stacks.lifecycle.kubeadm_removal.run import is_back
+
+        removal = KubeadmRemoval.of(state)
+        answer = await is_back(removal, call.credentials)
+        back = or_stored(answer, None, f"the kubeadm node {removal.machine.name}", call.report)
+        return {} if back is None else {BACK: back or None}

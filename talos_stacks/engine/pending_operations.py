@@ -8,8 +8,8 @@ from typing import Any
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
 from talos_stacks.engine.stack import PulumiStack, parse_json
+from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex, StateResource
 
@@ -68,7 +68,7 @@ def require_access_to_orphans(
     """Raise PulumiError unless the platform accepts the credential. The suggested command repeats ``force``."""
     if not has_orphans(deployment):
         return
-    from talos_stacks.engine.provider_credentials.credentials import find_credential_problem  # slow to import
+    from talos_stacks.engine.credentials import find_credential_problem  # slow to import
 
     problem = find_credential_problem(stack)
     if problem is None:
@@ -89,8 +89,8 @@ def clean_up(stack: PulumiStack, deployment: Mapping[str, Any], *, may_leave_orp
 
     Raises OrphanError, which names each that may be left.
     """
-    from talos_stacks.engine.provider_credentials.credential_copies import with_inputs  # these are slow to import
-    from talos_stacks.engine.provider_credentials.credentials import unstored_logins
+    from talos_stacks.engine.credential_copies import with_inputs  # these are slow to import
+    from talos_stacks.engine.credentials import unstored_logins
 
     # The state cannot get these yet, because its import would drop the operations.
     logins = unstored_logins(stack) if has_orphans(deployment) else {}

@@ -1,14 +1,28 @@
-"""Write wrapper scripts that replace a program on PATH."""
+"""Write wrapper scripts that replace a program on PATH, and find programs without them."""
 
 import os
 import shutil
 import sys
+import sysconfig
 from collections.abc import Mapping
 from pathlib import Path
 from shlex import join
 
 from talos_stacks.core.files import replace_file
 from talos_stacks.project import find_project
+
+
+def scripts_folder() -> Path:
+    """Return the folder with the commands of this virtual environment."""
+    return Path(sysconfig.get_path("scripts"))
+
+
+def is_on_users_path(program: str) -> bool:
+    """Return whether a program is on PATH outside of this virtual environment."""
+    scripts = scripts_folder().resolve()
+    folders = [folder for folder in os.get_exec_path() if Path(folder).resolve() != scripts]
+    return shutil.which(program, path=os.pathsep.join(folders)) is not None
+
 
 _LANGUAGE_HOST = "pulumi-language-python"
 _FALLBACK_HOST = [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))]

@@ -11,21 +11,22 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.core.internal_variables import ONLY_STATE
-from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.lock_holders import require_unlocked
-from talos_stacks.engine.ports.port_forwards import configured_cluster
-from talos_stacks.engine.preview import run_program
-from talos_stacks.engine.provider_credentials.credential_copies import (
+from talos_stacks.engine.credential_copies import (
+    AccessProblem,
     Inputs,
     StackCredentials,
+    find_access_problem,
     own_providers,
     renewed_certificates,
     replaced_logins,
     with_inputs,
 )
-from talos_stacks.engine.provider_credentials.credential_hints import MANUAL, REPLACE_HINT
-from talos_stacks.engine.provider_credentials.platform_access import AccessProblem, find_access_problem
+from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.lock_holders import require_unlocked
+from talos_stacks.engine.ports.port_forwards import configured_cluster
+from talos_stacks.engine.preview import run_program
 from talos_stacks.engine.stack import PulumiStack, parse_json, project_name
+from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.findings import FindingsError
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex

@@ -1,1 +1,0 @@
-"""Find and describe the data that an update erases."""

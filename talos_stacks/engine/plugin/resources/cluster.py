@@ -1,0 +1,256 @@
+"""The resources of a whole cluster: its Kubernetes version, its manifests, its Talos access and its rotations.
+
+Deleting Kubernetes, Manifests, ManifestSecrets or BootstrapManifests changes nothing in the cluster. BootstrapManifests
+writes only to a new cluster, and detects no drift. RotatedSecrets contacts no node; Rotation rolls its secrets out.
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
+
+from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
+from talos_stacks.lifecycle.kubernetes_upgrade import spec as kubernetes_spec
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget
+from talos_stacks.lifecycle.manifests import spec as manifests_spec
+from talos_stacks.lifecycle.manifests.spec import BootstrapManifests, Manifests, Secrets
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.rotation import spec as rotation_spec
+from talos_stacks.lifecycle.rotation.spec import changed
+from talos_stacks.lifecycle.talos_access import spec as talos_access_spec
+from talos_stacks.lifecycle.talos_access.spec import TalosAccess
+
+
+class KubernetesResource(Resource):
+    """The images of the Kubernetes components on each node."""
+
+    failures = staticmethod(kubernetes_spec.failures)
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Compare the version and the images with the state."""
+        return difference(kubernetes_spec.changed(state, inputs))
+
+    async def create(self, inputs: Values, call: Call) -> Values:
+        """Adopt an existing cluster, and upgrade it if it has other images."""
+        return await self._upgrade(inputs, call, adopt=True)
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Upgrade the nodes, or resume their upgrade."""
+        return await self._upgrade(inputs, call, adopt=False)
+
+    async def read(self, state: Values, call: Call) -> Values:
+        """Read each node's configured images. An unreachable node keeps its stored ones."""
+        from talos_stacks.engine.plugin import refresh
+
+        stored = state["outputs"]["nodes"]
+        target = KubernetesTarget.of(state)
+        nodes = await refresh.kubernetes(
+            state["nodes"],
+            target,
+            call.credentials,
+            previous=stored,
+            report=call.report,
+            stack=call.stack,
+            warned=call.warned,
+        )
+        return {"nodes": nodes}
+
+    async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
+        from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
+
+        target = replace(KubernetesTarget.of(inputs), health_checks=call.health_checks)
+        if target.cluster_exists:
+            await upgrade_kubernetes(target, call.credentials, call.report, adopt=adopt)
+        return {}
+
+
+_DIFF_KINDS = {
+    manifests_spec.ADDED: PropertyDiffKind.ADD,
+    manifests_spec.CHANGED: PropertyDiffKind.UPDATE,
+    manifests_spec.REMOVED: PropertyDiffKind.DELETE,
+}
+
+
+def diff_by_path(changes: dict[str, str]) -> DiffResponse:
+    """Return the diff for these property paths and their kinds of change."""
+    kinds = {path: PropertyDiff(_DIFF_KINDS[change], input_diff=False) for path, change in changes.items()}
+    diffs = list(dict.fromkeys(path.partition("[")[0] for path in changes))
+    return DiffResponse(changes=bool(changes), diffs=diffs, detailed_diff=kinds)
+
+
+class ManifestsResource(Resource):
+    """The objects in Talos's bootstrap manifests.
+
+    The ``drift`` output lists, by object, what a refresh or the creation found for the next update to change.
+    """
+
+    failures = staticmethod(manifests_spec.failures)
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Report each changed manifest, and any stored drift."""
+        return diff_by_path(manifests_spec.changed(state, inputs))
+
+    async def create(self, inputs: Values, call: Call) -> Values:
+        """Sync an existing cluster without pruning. In a new cluster, Talos creates the objects itself."""
+        return await self._sync({}, inputs, call, prunes=False) if Manifests.of(inputs).cluster_exists else {}
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Sync the manifests, and prune the objects that none of them has anymore."""
+        return await self._sync(state, inputs, call, prunes=True)
+
+    async def read(self, state: Values, call: Call) -> Values:
+        """Detect drift. If the cluster is unreachable, the stored drift stays."""
+        from talos_stacks.engine.plugin import refresh
+        from talos_stacks.engine.plugin.refresh import or_stored
+
+        answer = await refresh.manifests(Manifests.of(state), call.credentials)
+        return or_stored(answer, {}, "the state of the manifests", call.report)
+
+    async def _sync(self, state: Values, inputs: Values, call: Call, *, prunes: bool) -> Values:
+        from talos_stacks.lifecycle.manifests.run import sync_manifests
+
+        drift = await sync_manifests(Manifests.of(inputs), call.credentials, call.report, prunes=prunes, state=state)
+        return {"drift": drift or None}
+
+
+class ManifestSecretsResource(Resource):
+    """The Secrets of the stack's charts, manifest folders and GitOps tool.
+
+    The ``drift`` output lists, by Secret, what a refresh or an update left for the next update to change.
+    """
+
+    failures = staticmethod(manifests_spec.secrets_failures)
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Report each changed Secret, and any stored drift."""
+        return diff_by_path(manifests_spec.changed_entries(state, inputs, "secrets"))
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Write the Secrets."""
+        from talos_stacks.lifecycle.manifests.secrets import write_secrets
+
+        return {"drift": await write_secrets(Secrets.of(inputs), call.credentials, call.report) or None}
+
+    async def read(self, state: Values, call: Call) -> Values:
+        """Detect drift. If the cluster is unreachable, the stored drift stays."""
+        from talos_stacks.engine.plugin import refresh
+        from talos_stacks.engine.plugin.refresh import or_stored
+
+        answer = await refresh.secrets(Secrets.of(state), call.credentials)
+        return or_stored(answer, {}, "the state of the Secrets", call.report)
+
+
+class BootstrapManifestsResource(Resource):
+    """The objects of the charts and folders in ``manifests.bootstrapOnly``."""
+
+    failures = staticmethod(manifests_spec.bootstrap_failures)
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Report changed names. The objects are compared only until the cluster's first update has finished."""
+        diffs = manifests_spec.changes({"names": state.get("names")}, {"names": inputs.get("names")})
+        if inputs.get("isNew") is True:
+            diffs |= manifests_spec.changed_entries(state, inputs, "manifests")
+        return diff_by_path(diffs)
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Create the objects if the cluster is new."""
+        from talos_stacks.lifecycle.manifests.run import create_bootstrap_objects
+
+        manifests = BootstrapManifests.of(inputs)
+        if manifests.is_new:
+            await create_bootstrap_objects(manifests, call.credentials, call.report)
+        return {}
+
+
+class TalosAccessResource(Resource):
+    """The Kubernetes objects of the stack key ``talosAccess``.
+
+    The ``drift`` output lists, by object, what a refresh or an update left for the next update to change.
+    """
+
+    failures = staticmethod(talos_access_spec.failures)
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Report changed groups and nodes, and any stored drift."""
+        return difference(talos_access_spec.changed(state, inputs))
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Apply the objects of the roles in use, and delete the others."""
+        from talos_stacks.lifecycle.talos_access.run import grant
+
+        return {"drift": await grant(TalosAccess.of(inputs), call.credentials, call.report) or None}
+
+    async def read(self, state: Values, call: Call) -> Values:
+        """Detect drift. If the cluster is unreachable, the stored drift stays."""
+        from talos_stacks.engine.plugin.refresh import or_stored
+        from talos_stacks.lifecycle.talos_access.run import find_drift
+
+        answer = await find_drift(TalosAccess.of(state), call.credentials)
+        drift = or_stored(answer, None, "talosAccess", call.report)
+        return {} if drift is None else {"drift": drift or None}
+
+    async def delete(self, state: Values, call: Call) -> None:
+        """Delete the objects."""
+        from talos_stacks.lifecycle.talos_access.run import revoke
+
+        await revoke(TalosAccess.of(state), call.credentials, call.report)
+
+
+class RotatedSecretsResource(Resource):
+    """Every CA and bootstrap token that a stack has had. Each is stored before any node gets it, and never dropped."""
+
+    failures = staticmethod(rotation_spec.failures)
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Report the kinds to rotate, and reject a lowered rotation counter."""
+        if lowered := rotation_spec.lowered_counters(state, inputs):
+            raise OperationError(f"cannot undo a rotation ({', '.join(lowered)}); rotate again instead")
+        return difference(rotation_spec.changed(state, inputs))
+
+    def planned(self, state: Values, inputs: Values) -> Values:
+        """Preview the existing secrets, so that machine configs can be compared. ``Cluster`` hides them from users."""
+        return rotation_spec.existing_secrets(state, inputs)
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Generate a CA or a token for each new rotation."""
+        from talos_stacks.lifecycle.rotation.generate import generate_secrets
+
+        return generate_secrets(state, inputs)
+
+
+class RotationResource(Resource):
+    """The rotations that all nodes have completed. Until the last node has, the next update resumes the rollout."""
+
+    def diff(self, state: Values, inputs: Values) -> DiffResponse:
+        """Report the rotations that the nodes have not completed."""
+        return difference(changed(state, inputs))
+
+    async def update(self, state: Values, inputs: Values, call: Call) -> Values:
+        """Run the remaining steps of the rotation."""
+        from talos_stacks.lifecycle.rotation.ca import rotate
+        from talos_stacks.lifecycle.rotation.generate import CaHistory
+
+        control_planes, workers = (list(_machines(inputs[kind])) for kind in ("controlPlanes", "workers"))
+        if control_planes:
+            leaving = {node["node"] for node in (*inputs["controlPlanes"], *inputs["workers"]) if node["leaves"]}
+            tokens = inputs.get("tokens") or ()  # absent in states from before token rotation existed
+            timeout = float(inputs["timeout"])
+            roster = call.roster.for_updates()
+            history = CaHistory.of(inputs)
+            await rotate(
+                history,
+                tokens,
+                control_planes,
+                workers,
+                timeout,
+                call.report,
+                leaving=leaving,
+                roster=roster,
+                check=call.health_checks.workloads,
+            )
+        return {}
+
+
+def _machines(listed: Iterable[Values]) -> Iterator[NodeRef]:
+    return (NodeRef(node["node"], node["address"]) for node in listed)

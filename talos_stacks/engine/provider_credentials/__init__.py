@@ -1,1 +1,0 @@
-"""Keep the credentials of the providers in the state current."""
