@@ -12,13 +12,14 @@ from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import with_server
+from talos_stacks.core.formats.state import CONTRACT
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.state.deployed import CONTRACT, IS_NEW, MIGRATED, STOP_FOR_EARLIER_RELEASES, DeployedState
+from talos_stacks.state.deployed import IS_NEW, MIGRATED, STOP_FOR_EARLIER_RELEASES, DeployedState
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 

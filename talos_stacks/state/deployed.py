@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
+from talos_stacks.core.formats.state import CONTRACT, convert_bring_up_outputs
 from talos_stacks.machineconfig.config_images import ConfigImages, differ_by_images_only, kubernetes_images
 from talos_stacks.machinery import Bundle, ConfigError, Configuration, KeyPair
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
@@ -25,8 +26,6 @@ MIGRATED = "kubeadm"
 """The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
 _UNKNOWN = "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
 """What ``--continue-on-error`` stores for an output that comes from a resource that has failed."""
-CONTRACT = "configContract"
-"""The output of ``BringUp`` with the Talos version contract. Releases before 0.8.0 had it in ``contract``."""
 IS_NEW = "isNew"
 """The output of ``BringUp`` that says that this update, or an unfinished one before it, has started an empty etcd."""
 IS_IMPORTED = "isImported"
@@ -271,7 +270,7 @@ class DeployedState:
         cluster = platform or state
         departures, memberships = state.recorded(tokens.DEPARTURE), state.recorded(tokens.MEMBERSHIP)
         kubeconfig, rotated = state.only(tokens.KUBECONFIG), state.only(tokens.ROTATED_SECRETS)
-        facts, bootstrap = state.outputs(tokens.BRING_UP), state.only(tokens.BOOTSTRAP)
+        facts, bootstrap = convert_bring_up_outputs(state.outputs(tokens.BRING_UP)), state.only(tokens.BOOTSTRAP)
         secrets = cluster.only(tokens.SECRETS)
         marks = cluster.outputs(tokens.MACHINE_SECRETS) if secrets else {}
         is_marked, is_from_pki = marks.get(IS_IMPORTED) is True, marks.get(FROM_PKI) is True
@@ -318,7 +317,7 @@ class DeployedState:
             is_new=facts.get(IS_NEW) is True,
             is_migrated=facts.get("bootstrap") == MIGRATED,
             bootstrap_address=(bootstrap.input("node") or "") if bootstrap else "",
-            contract=facts.get(CONTRACT) or facts.get("contract", ""),
+            contract=facts[CONTRACT],
             recover_from=facts.get("recoverFrom", ""),
             import_from=facts.get("importFrom", ""),
             architecture=facts.get("architecture", ""),

@@ -6,8 +6,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from talos_stacks.core.formats.stack_file import convert_cluster
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, Path
-from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
 from talos_stacks.topology.error_messages import unknown_choice
 from talos_stacks.topology.hints import find_misplaced, with_misplaced
 from talos_stacks.topology.introspection import KeyTree, key_tree, output_kind_at, topology_model
@@ -70,7 +70,7 @@ def output_kinds(raw: Any, paths: Iterable[Path]) -> dict[Path, OutputKind]:
 
 
 def _load(raw: object, *, is_complete: bool, unknown: UnknownValues = ALL_KNOWN) -> Topology:
-    raw, deprecated = rename_deprecated_keys(raw)
+    raw, renamed = convert_cluster(raw)
     kind, expanded = _kind(raw), expand_nodes(raw)
     cluster = with_automatic_networks(expanded.cluster)
     draft = Draft(cluster if is_complete else _with_install_disks(cluster))
@@ -88,6 +88,7 @@ def _load(raw: object, *, is_complete: bool, unknown: UnknownValues = ALL_KNOWN)
     misplaced = [key for key in find_misplaced(raw, cluster_keys(raw)) if not key.in_data]
     if errors or expanded.errors or misplaced or topology is None:
         raise TopologyError(with_misplaced(misplaced, (*expanded.errors, *_map_to_file(expanded, errors))))
+    deprecated = (Finding.at(key.path, NOTHING, "is deprecated", f'rename it to "{key.successor}"') for key in renamed)
     topology._warnings = (*deprecated, *warn_of_pasted_text(raw), *_map_to_file(expanded, warnings))
     topology._node_paths = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.without_inactive_nodes()

@@ -9,6 +9,7 @@ from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
+from talos_stacks.core.formats.state import convert_cluster_outputs
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state
@@ -70,9 +71,8 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
         secrets = DeployedSecrets.of(state)
     except (ConfigError, KeyError, TypeError, ValueError):
         raise CliError(f"the machine secrets in the state of {stack.name} cannot be read") from None
-    # Earlier releases have the kubeconfig only in the stack outputs.
-    kubeconfig = state.outputs(tokens.CLUSTER).get("kubeconfig") or whole.outputs(tokens.STACK).get("kubeconfig")
-    deployed = replace(DeployedState.of(whole), secrets=secrets, config=config, admin_kubeconfig=str(kubeconfig or ""))
+    kubeconfig = convert_cluster_outputs(state.outputs(tokens.CLUSTER), whole.outputs(tokens.STACK))["kubeconfig"]
+    deployed = replace(DeployedState.of(whole), secrets=secrets, config=config, admin_kubeconfig=str(kubeconfig))
     if describe_newer_state(stack.name, deployed.written_by):
         warn(f"the state of {stack.name} is from a newer talos-stacks, so this release may overlook something in it")
     if deployed.rotating:

@@ -18,6 +18,7 @@ from enum import IntEnum
 from typing import Self
 
 from talos_stacks.core.concurrency import poll
+from talos_stacks.core.formats.records import FORMER_LEASE_PORTS
 from talos_stacks.core.ports import PortForward
 from talos_stacks.platforms.gateway import Gateway
 
@@ -29,8 +30,6 @@ _PUBLIC_PORTS = range(37000, 40000)
 It lies above the node ports of Kubernetes, and below the stack's own forwards. Scaleway may reserve the ports from
 60000, which it does not accept for a gateway's SSH bastion.
 """
-_FORMER_PUBLIC_PORTS = range(62000, 65000)
-"""The clock face of releases up to 0.9, whose commands may still run or may have left a lease."""
 _TICK_SECONDS = 10
 _RENEWAL_TICKS = 12
 _LIFETIME_TICKS = 60
@@ -64,7 +63,7 @@ class Lease:
     @classmethod
     def parse(cls, forward: PortForward) -> Self | None:
         """Return the lease that a forward stands for, if any."""
-        if forward.public not in _PUBLIC_PORTS and forward.public not in _FORMER_PUBLIC_PORTS:
+        if forward.public not in _PUBLIC_PORTS and forward.public not in FORMER_LEASE_PORTS:
             return None
         leases = (cls(kind, forward.address, forward.public) for kind in LeaseKind)
         return next((lease for lease in leases if lease.forward == forward), None)
@@ -77,7 +76,7 @@ class Lease:
     @property
     def age(self) -> int:
         """The ticks since it was taken. This is negative if its holder's clock is ahead."""
-        ports = _PUBLIC_PORTS if self.public in _PUBLIC_PORTS else _FORMER_PUBLIC_PORTS
+        ports = _PUBLIC_PORTS if self.public in _PUBLIC_PORTS else FORMER_LEASE_PORTS
         half = len(ports) // 2
         return (_current_port(ports) - self.public + half) % len(ports) - half
 

@@ -16,6 +16,7 @@ from talos_stacks.clients.talos.models import Disk, WipeMode
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
+from talos_stacks.core.formats.records import former_wipe_command
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.conditions import Unmet, healthy_node
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, label, poll_until, wait, warn
@@ -139,7 +140,7 @@ def make_plan(node: str, names: Sequence[str], observed: DataDisks, annotations:
     marker, recorded = command_marker_in(annotations), _recorded_targets(annotations)
     last_run = tuple(it for it in recorded if marker and f"({it.identity})" in marker.command)
     if marker and marker.boot != observed.boot:
-        if marker.command == " ".join(["wipe", node, *sorted(names)]):  # as release 0.3.0 wrote it
+        if marker.command == former_wipe_command(node, names):
             return WipePlan(node, observed, (), recorded, marker)
         if _mean_same_disks(names, last_run, observed) and all(it.is_wiped(observed) for it in last_run):
             return WipePlan(node, observed, last_run, recorded, marker)

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator
 
+from talos_stacks.core.formats.stack_file import NARROWED_CHECKS
 from talos_stacks.findings import Finding, Location, Path, nearest
 from talos_stacks.machineconfig.ingress import CNI_CHANGE
 from talos_stacks.machineconfig.layers import is_imported_patch
@@ -96,15 +97,6 @@ PROJECT_CHECKS = {
 """The summaries of the checks that read more of the project than one topology and its patches."""
 REMOVED_BY_IMPORT = "removed-by-import"
 """The id of a warning whose ``value`` is the patch file that loses a setting."""
-_NARROWED = {
-    "host-name": ("hostname",),
-    "machine-certificate": ("machine", "certSANs"),
-    "kubelet-subnets": ("nodeIP", "validSubnets"),
-    "etcd-subnets": ("etcd", "advertisedSubnets"),
-}
-"""Checks that earlier releases applied to more configs, with the end of their field's path.
-
-Their waivers also accept that a stack key does not reach that field, and cause only a warning if they are unused."""
 _RELAXED = (
     *("address-of-pods", "address-twice", "firewall-locks-out", "node-mask", "static-pod-twice"),
     *("control-plane-only", "document-twice", "vip", "vlan-mtu", "open-security-groups", "open-port-forwards"),
@@ -196,7 +188,7 @@ def waiver_path(finding: Finding) -> str:
 
 
 def _is_narrow(waiver: Waiver) -> bool:
-    return bool(waiver.path) or waiver.check in (*_NARROWED, *_RELAXED, REMOVED_BY_IMPORT)
+    return bool(waiver.path) or waiver.check in (*NARROWED_CHECKS, *_RELAXED, REMOVED_BY_IMPORT)
 
 
 def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -> Iterator[Finding]:
@@ -206,7 +198,7 @@ def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -
 
 
 def _covers(waiver: Waiver, finding: Finding) -> bool:
-    end = _NARROWED.get(waiver.check) if finding.check.startswith("unapplied-") else None
+    end = NARROWED_CHECKS.get(waiver.check) if finding.check.startswith("unapplied-") else None
     return (
         (waiver.check == finding.check or (end is not None and finding.location.path[-len(end) :] == end))
         and (waiver.node is None or waiver.node in finding.location.nodes)

@@ -15,6 +15,7 @@ from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.cli.output.terminal import print_progress, warn
 from talos_stacks.core.errors import CliError
+from talos_stacks.core.formats.records import former_checkpoint_name
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import content, settings
 from talos_stacks.lifecycle.snapshots.content import ClusterIdentity, Member, SnapshotVerifier, fingerprints
@@ -93,7 +94,7 @@ class RestoreCheckpoint:
         digest = hashlib.sha256(b"\n".join(owner)).hexdigest()[:16]
         self._path = audit.log_path().with_name(f"restore-{name}-{digest}.json")
         self._reserved_path = self._path.with_suffix(f".{os.getpid()}")
-        self._old_path = self._path.with_name(f"restore-{name}.json")  # written by 0.3.0
+        self._old_path = self._path.with_name(former_checkpoint_name(name))
         self._content = {"sha256": database.sha256, "node": node.name, "address": str(node.address)}
 
     @property

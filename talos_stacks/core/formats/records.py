@@ -1,0 +1,19 @@
+"""The records of unfinished work that earlier releases have left on a Node, a gateway or the user's computer.
+
+These records are found or deleted by what was stored, so they are recognized instead of converted.
+"""
+
+from collections.abc import Iterable
+
+FORMER_LEASE_PORTS = range(62000, 65000)
+"""The public ports of the gateway leases of releases up to 0.9, whose commands may still run or have left a lease."""
+
+
+def former_wipe_command(node: str, disks: Iterable[str]) -> str:
+    """Return the command in the marker of a wipe by release 0.3.0, which did not record the disks' identities."""
+    return " ".join(["wipe", node, *sorted(disks)])
+
+
+def former_checkpoint_name(cluster: str) -> str:
+    """Return the name of the file in which release 0.3.0 recorded a restore of etcd."""
+    return f"restore-{cluster}.json"
