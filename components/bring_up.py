@@ -7,17 +7,14 @@ import pulumi
 from talos_stacks.findings import join_names
 
 from .bring_up_steps import BringUpSteps
+from .kubeconfig import guard_kubeconfig, oidc_kubeconfig, public_kubeconfig
 from .machines import Platform
-from .outputs.kubernetes_providers import guard_kubeconfig
-from .outputs.oidc_kubeconfig import oidc_kubeconfig
-from .outputs.public_kubeconfig import public_kubeconfig
-from .outputs.unknown import NewCredentials, hiding_substitutes, new_cas
-from .runtime.sdk_patches import stand_for
-from .update.cluster_update import update_for
-from .update.differences import report_differences
+from .runtime.sdk import stand_for
+from .runtime.unknown import NewCredentials, hiding_substitutes, new_cas
 from .update.machines import finish_update, step_args
+from .update.report import report_differences, with_inputs
 from .update.secrets_rotation import SecretsRotation
-from .update.settled import with_inputs
+from .update.shared import update_for
 
 _OPTIONS = ("parent", "depends_on")
 

@@ -23,31 +23,33 @@ from talos_stacks.state.deployed import IS_NEW, MIGRATED, STOP_FOR_EARLIER_RELEA
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
 
-from .bootstrap import BootstrapArgs, bootstrap_etcd
-from .changes.config_impact import ConfigImpactReporter
-from .changes.config_values import ConfigValues
-from .changes.manifests import bootstrap_hooks, manifest_hooks, secret_hooks
-from .changes.node_removal import replacement_hooks
-from .config_apply import ConfigApplyArgs, apply_config
+from .changes.config_impact import ConfigImpactReporter, ConfigValues, bootstrap_hooks, manifest_hooks, secret_hooks
+from .changes.nodes import replacement_hooks
 from .inputs.plan import RenderedStack, filled_bootstrap_manifests
 from .nodes.base import ProvisionedNode, SecretInputs
-from .outputs.unknown import hide_substitutes
+from .relay.bootstrap import Recovery
 from .relay.endpoints import RelayEndpoints
-from .relay.recovery import Recovery
 from .relay.server import Relay
 from .relay.trust import NodeTrust, may_find_running_nodes
-from .resources.bootstrap_manifests import BootstrapManifests
-from .resources.kubernetes import Kubernetes, public_images
-from .resources.manifests import Manifests, visible_manifests
+from .resources.cluster import (
+    BootstrapManifests,
+    Kubernetes,
+    Manifests,
+    ManifestSecrets,
+    TalosAccess,
+    public_images,
+    secret_origins,
+    visible_manifests,
+)
 from .resources.node import LifecycleProvider, Membership, Release, machine_input
-from .resources.secrets import ManifestSecrets, secret_origins
-from .resources.talos_access import TalosAccess
 from .rollout.dependencies import Dependencies, NodeOrder
 from .rollout.etcd_backup import kubernetes_snapshot_gate
-from .rollout.first_manifests import wait_for_first_manifests
+from .rollout.gates import wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
 from .runtime.registry import current_program
+from .runtime.unknown import hide_substitutes
+from .talos_resources import BootstrapArgs, ConfigApplyArgs, apply_config, bootstrap_etcd
 
 _merge_hooks = pulumi.ResourceHookBinding.merge
 

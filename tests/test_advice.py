@@ -20,7 +20,7 @@ ADVICE = re.compile(
 EXEMPT = {"talos_stacks/clients/talos/proto/__main__.py"}
 """A generator that only developers run."""
 ALLOWED = {
-    "components/runtime/interruption.py": "run `pulumi up` again",
+    "components/runtime/messages.py": "run `pulumi up` again",
     "talos_stacks/cli/commands/import_/pulumi.py": "`pulumi refresh` and `pulumi up`",
     "talos_stacks/cli/commands/import_/tofu.py": "`pulumi stack export",
     "talos_stacks/cli/commands/new/requirements.py": "make setup",

@@ -13,7 +13,7 @@ FOLDERS = ("components/rollout", "talos_stacks/lifecycle/health", "talos_stacks/
 CLIENT_ERROR = re.compile(r"(Talos|Kubernetes\w*|Redfish|Operation)Error|NotReady|CLIENT_ERRORS")
 EMPTY = {"return", *(f"return {value}" for value in ("None", "False", "''", "0", "0.0", "()", "[]", "{}", "set()"))}
 EXISTING = {
-    "components/rollout/dead_member.py:_delete_node",
+    "components/rollout/located_nodes.py:_delete_node",
     "lifecycle/health/clocks.py:is_waiting_for_clock",
     "lifecycle/health/clocks.py:node_time",
     "lifecycle/health/conditions.py:in_maintenance",

@@ -1,17 +1,88 @@
-"""List the operations of an update, which are the changes that take more than one Pulumi resource."""
+"""List the operations of an update, those that cannot be undone, and those that ignore its time limit."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection
+from collections.abc import Iterator
+from collections.abc import Sequence
 from dataclasses import dataclass
-
 from talos_stacks.core import tokens
-from talos_stacks.engine.invocation import is_replacement_requested, replace_targets
+from talos_stacks.engine.invocation import is_replacement_requested
+from talos_stacks.engine.invocation import replace_targets
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.state import StateIndex
 from talos_stacks.state.properties import KINDS
 from talos_stacks.topology.platforms import PLATFORMS
-
 from .change import StackChange
-from .irreversible_steps import is_migrating
+import os
+import time
+import pulumi
+from talos_stacks.engine.invocation import invocations
+from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER
+from talos_stacks.lifecycle.rollout.deadline import Deadline
+from talos_stacks.machinery.encryption import provider_names
+from talos_stacks.machinery.releases.versions import ImageRef
+from talos_stacks.state.deployed import AppliedConfig
+from talos_stacks.topology import Node
+from ..runtime.registry import current_program
+from .talos_version import untested_upgrades
+
+MIGRATION = "migration"
+TALOS_UPGRADE = "Talos upgrade"
+KUBERNETES_UPGRADE = "Kubernetes upgrade"
+UNTESTED_UPGRADE = "change to an untested version"
+
+
+def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[str]:
+    """Return the name of each step. ``replaced`` has the nodes that the update erases and joins again."""
+    migration, state = change.topology.migration, change.state
+    steps = []
+    if migration and any(is_migrating(change, node) for node in migration.now):
+        steps.append(MIGRATION)
+    if state.is_bootstrapped:
+        steps += _cluster_steps(change)
+        for applied, node in change.existing_nodes:
+            # A node that was already reset has no data to lose.
+            if node.is_controlplane and not node.hold and node.name in state.joined & state.configured:
+                steps += [f"replacement of {node.name}"] if node.name in replaced else []
+                steps += _control_plane_steps(change, applied, node)
+    return list(dict.fromkeys(steps))
+
+
+def is_migrating(change: StackChange, node: Node) -> bool:
+    """Return whether a node has yet to join, or the kubeadm node that it replaces has yet to leave."""
+    if node.name not in change.state.joined:
+        return True
+    return bool(node.replaces) and node.replaces not in change.state.removed_kubeadm_nodes
+
+
+def _cluster_steps(change: StackChange) -> Iterator[str]:
+    topology, state = change.topology, change.state
+    for kind in change.pending.rotations:
+        yield f"rotation of the {KINDS[kind]}"
+    if change.pending.raises_contract:
+        yield "contract raise"
+    if untested_upgrades(change):
+        yield UNTESTED_UPGRADE
+    yield from (f"move of {move.node.name}" for move in change.pending.moves if move.node.is_controlplane)
+    for node in topology.retiring:
+        if node.is_controlplane and node.name in state.memberships:
+            yield f"removal of {node.name}"
+
+
+def _control_plane_steps(change: StackChange, applied: AppliedConfig, node: Node) -> Iterator[str]:
+    if change.pending.talos_upgrade(node):
+        yield TALOS_UPGRADE
+    final = change.render(node)
+    if final is None:
+        return
+    if any(image.changes_tag for image in change.pending.kubernetes_changes(node)):
+        yield KUBERNETES_UPGRADE
+    configs = (applied.configuration, final.configuration)
+    old, new = (ImageRef.parse(config.find("cluster", "etcd", "image") or "") for config in configs)
+    if (old.tag, old.digest) != (new.tag, new.digest):
+        yield "change of the etcd version"
+    if provider_names(applied.configuration) != provider_names(final.configuration):
+        yield "change of the encryption at rest"
+
 
 _UPGRADE_TYPES = (tokens.RELEASE, tokens.CONFIGURATION_APPLY)
 _NODE_TYPES = (tokens.MEMBERSHIP, *_UPGRADE_TYPES)
@@ -109,3 +180,49 @@ def _upgrades(change: StackChange, urns: ClusterUrns) -> Iterator[Operation]:
             kubernetes += urns.in_bring_up(node.name, tokens.CONFIGURATION_APPLY)
     if kubernetes:
         yield Operation("the Kubernetes upgrade", [*urns.in_bring_up("kubernetes", tokens.KUBERNETES), *kubernetes])
+
+
+def read_deadline() -> Deadline | None:
+    """Return a command's deadline, or count the user's variable from Pulumi's start. Raises ``pulumi.RunError``."""
+    if moment := current_program().instructions.deadline:
+        return Deadline(float(moment))
+    duration = os.environ.get(STOP_AFTER)
+    start = time.time()
+    for command in invocations(pulumi.get_stack()):
+        duration = command.environment.get(STOP_AFTER, duration)
+        start = min(start, command.started or start)
+    if not duration:
+        return None
+    try:
+        return Deadline.after(duration, start=start, source=STOP_AFTER)
+    except ValueError as error:
+        raise pulumi.RunError(str(error)) from None
+
+
+def effective_deadline(change: StackChange) -> Deadline | None:
+    """Return the deadline of this update, or warn that it does not apply."""
+    deadline = read_deadline()
+    if deadline and (operation := _operation_without_pause(change)):
+        pulumi.log.warn(f"this update ignores the time limit, because {operation} cannot pause safely")
+        return None
+    return deadline
+
+
+def _operation_without_pause(change: StackChange) -> str:
+    state = change.state
+    if change.topology.migration:
+        return "a migration from kubeadm"
+    if not (state.is_bootstrapped and state.kubeconfig):
+        return "the creation, import or recovery of a cluster"
+    if change.pending.rotations:  # The stack's outputs get the new credentials only at the end.
+        return "a rotation"
+    if change.pending.moves:
+        return "a change of addresses"
+    names = {str(node.address): node.name for node in change.topology.nodes}
+    if any(names.get(address, name) != name for name, address in state.addresses.items()):
+        return "the renaming of a node"  # Its old Node is deleted only at the end.
+    for applied, node in change.existing_nodes:
+        final = change.render(node)
+        if final and applied.configuration.endpoint not in ("", final.configuration.endpoint):
+            return "a change of the endpoint"
+    return ""

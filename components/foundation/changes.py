@@ -1,28 +1,182 @@
-"""Reject the changes to a foundation that would erase data or cut off a cluster, before anything is changed."""
+"""Reject the changes to a foundation that would erase data or cut off a cluster, before anything is changed.
+
+No hook or dependent resource could stop them in time: the provider's resources have explicit names, so Pulumi deletes
+them before it creates their successors. The compared outputs are those with ``ForceNew`` in
+terraform-provider-scaleway.
+"""
 
 import shlex
-from collections.abc import Iterator, Sequence
-
+from collections.abc import Iterator
+from collections.abc import Sequence
+from dataclasses import dataclass
 import pulumi
-
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
+from talos_stacks.findings import NOTHING
 from talos_stacks.findings import Finding
-from talos_stacks.platforms.scaleway.network_users import count_addresses, describe_users
-from talos_stacks.state import Resource, StateIndex, StateResource
-from talos_stacks.state.erasures import (
-    describe_foundation_data,
-    describe_unconfirmed,
-    has_storage,
-    is_foundation_data,
-    may_erase,
-    storage_key,
-)
+from talos_stacks.findings import Path
+from talos_stacks.platforms.scaleway.network_users import count_addresses
+from talos_stacks.platforms.scaleway.network_users import describe_users
+from talos_stacks.state import Resource
+from talos_stacks.state import StateIndex
+from talos_stacks.state import StateResource
+from talos_stacks.state.erasures import describe_foundation_data
+from talos_stacks.state.erasures import describe_unconfirmed
+from talos_stacks.state.erasures import has_storage
+from talos_stacks.state.erasures import is_foundation_data
+from talos_stacks.state.erasures import may_erase
+from talos_stacks.state.erasures import storage_key
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
-
+from talos_stacks.topology.platforms.scaleway.foundation import Part
+from talos_stacks.topology.platforms.scaleway.foundation import bucket_name
+from talos_stacks.topology.platforms.scaleway.foundation import registry_name
 from ..nodes.scaleway.provider import SECRET_KEY
-from .deletions import Deletions
-from .protection import is_protected, is_protection_pending
+from ..state.guards import is_allowed_by_plan
+from talos_stacks.engine.invocation import is_replacement_requested
+from talos_stacks.engine.invocation import replace_targets
+
+@dataclass(frozen=True)
+class Cause:
+    """The setting or the request for which a resource is deleted."""
+
+    path: Path
+    """The key below ``foundation``."""
+    value: object = NOTHING
+    change: str = "is missing"
+    undo: str = "restore it"
+
+    def finding(self, effect: str, alternative: str) -> Finding:
+        """Return the error for a change that would have this effect."""
+        message = f"{self.change}, which would {effect}"
+        return Finding.at(("foundation", *self.path), self.value, message, f"{self.undo}, or {alternative}")
+
+
+class Deletions:
+    """Compares a foundation's settings with its state. Each method yields nothing if its resource stays."""
+
+    def __init__(self, settings: Foundation, state: StateIndex) -> None:
+        self._settings = settings
+        self._state = state
+        self._targets = replace_targets()
+
+    def of_data(self, resource: StateResource) -> Iterator[Cause]:
+        """Yield why a resource with a type in ``FOUNDATION_DATA`` is deleted."""
+        settings = self._settings
+        key = resource.name
+        if resource.type == tokens.SCALEWAY_BUCKET:
+            name = bucket_name(settings, key) if key in settings.buckets else ""
+            yield from self._of_part(resource, ("buckets", key), settings.buckets.get(key), name)
+        elif resource.type == tokens.SCALEWAY_REGISTRY:
+            yield from self._of_part(resource, ("registry",), settings.registry, registry_name(settings))
+        elif resource.type == tokens.SCALEWAY_SECRET:
+            yield from self._of_part(resource, ("secrets", key), settings.secrets.get(key))
+        else:
+            for instance in self._state.existing(tokens.SCALEWAY_DATABASE).values():
+                yield from self._of_part(instance, ("database",), settings.database)
+            if resource.type == tokens.SCALEWAY_LOGICAL_DATABASE and settings.database:
+                yield from _compare(("database", "name"), settings.database.name, key)
+                yield from self._requests(resource, ("database",))
+
+    def of_network(self, network: StateResource) -> Iterator[Cause]:
+        """Yield why the foundation gets another private network, or none."""
+        wanted = self._settings.network
+        yield from self._of_part(network, ("network",), wanted)
+        if wanted is None or wanted.id:
+            return
+        subnet = (network.output("ipv4Subnet") or {}).get("subnet")
+        yield from _compare(("network", "subnet"), str(wanted.subnet), subnet)
+        if wanted.vpc:
+            yield from _compare(("network", "vpc"), wanted.vpc, _bare_id(network.output("vpcId")))
+        elif vpc := self._state.only(tokens.SCALEWAY_VPC):
+            yield from self._requests(vpc, ("network",))
+        else:
+            yield Cause(("network", "vpc"))
+
+    def of_gateway(self) -> Iterator[Cause]:
+        """Yield why the gateway is deleted, or detached from the network."""
+        wanted = self._settings.gateway
+        gateway = self._state.existing(tokens.SCALEWAY_GATEWAY).get("gateway")
+        attachment = self._state.existing(tokens.SCALEWAY_GATEWAY_NETWORK).get("gateway")
+        if gateway is None or (gateway.is_external and attachment is None):
+            return
+        yield from self._of_part(gateway, ("gateway",), wanted)
+        if wanted is None:
+            return
+        yield from _compare(("zone",), self._settings.zone, gateway.output("zone"))
+        if wanted.ip and not self._is_unrecorded(attachment):
+            yield from _compare(("gateway", "ip"), wanted.ip, _bare_id(gateway.output("ipId")))
+        if attachment:
+            yield from self._requests(attachment, ("gateway",))
+            if not wanted.inside:
+                yield Cause(("gateway", "inside"))
+
+    def _is_unrecorded(self, attachment: StateResource | None) -> bool:
+        """Return whether a failed update has already replaced the gateway. Its previous address must be restorable."""
+        recorded = self._state.outputs(tokens.GUARD).get("gateway")
+        return bool(attachment and recorded and recorded != attachment.id)
+
+    def _of_part(self, resource: StateResource, path: Path, part: Part | None, name: str = "") -> Iterator[Cause]:
+        """``name`` is the wanted name of a resource that Scaleway cannot rename."""
+        settings = self._settings
+        if part is None:
+            yield Cause(path)
+            return
+        if resource.output("region") not in (None, settings.region):
+            yield Cause(("zone",), settings.zone, f"is not in the region {resource.output('region')}")
+        if part.id:  # With its own ID, Pulumi only stops managing the resource.
+            yield from _compare((*path, "id"), part.id, _bare_id(resource.id))
+        elif resource.is_external:
+            yield Cause((*path, "id"))
+        else:
+            yield from _compare(("project",), settings.project, resource.output("projectId"))
+            if name and name != resource.output("name"):
+                yield Cause(("name",), settings.name, f"changes the name {resource.output('name')} to {name}")
+            yield from self._requests(resource, path)
+
+    def _requests(self, resource: StateResource, path: Path) -> Iterator[Cause]:
+        """Yield the requests to replace a resource, or its provider, which can take the resource with it."""
+        providers = (item for item in self._state if resource.provider == f"{item.urn}::{item.id}")
+        for item in (resource, *providers):
+            subject = "is" if item is resource else "has a provider that is"
+            if item.is_tainted:
+                untaint = f"run `talos-stacks pulumi state untaint {shlex.quote(item.urn)}`"
+                yield Cause(path, change=f"{subject} tainted in the state", undo=untaint)
+            elif is_replacement_requested(item, self._targets):
+                omit = "leave it out of --replace and --target-replace"
+                yield Cause(path, change=f"{subject} to be replaced", undo=omit)
+
+
+def _compare(path: Path, wanted: str, deployed: str | None) -> Iterator[Cause]:
+    if deployed and wanted != deployed:
+        yield Cause(path, wanted, f"differs from {deployed}", "undo the change")
+
+
+def _bare_id(resource_id: str | None) -> str:
+    """Return an ID without its region or zone."""
+    return (resource_id or "").rpartition("/")[2]
+
+
+_MARK = "protected"
+"""Stays in the state after `pulumi state unprotect`, and so tells a lifted protection from one that never existed.
+Gaining or losing a replacement trigger replaces nothing."""
+_MARKED_TYPES = (tokens.SCALEWAY_REGISTRY, tokens.SCALEWAY_SECRET)
+
+
+def with_protection(opts: pulumi.ResourceOptions, type_token: str, name: str) -> pulumi.ResourceOptions:
+    """Return the options of the registry or a secret."""
+    if not is_allowed_by_plan(f"{tokens.FOUNDATION}${type_token}::{name}", as_protected=True):
+        return opts
+    return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(protect=True, replacement_trigger=_MARK))
+
+
+def is_protection_pending(resource: StateResource) -> bool:
+    """Return whether no update has stored the resource's protection yet, so that the user cannot have lifted it."""
+    return resource.type in _MARKED_TYPES and resource.replacement_trigger != _MARK
+
+
+def is_protected(resource: StateResource) -> bool:
+    """Return whether this update must keep a resource with data. ``--ignore-protect`` does not name one."""
+    return resource.is_protected or is_protection_pending(resource)
 
 
 def check_erasures(settings: Foundation, state: StateIndex) -> Iterator[Finding | str]:

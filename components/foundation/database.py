@@ -12,7 +12,7 @@ from talos_stacks.state import StateResource
 from talos_stacks.topology.platforms.scaleway import foundation
 
 from ..nodes.scaleway.provider import Locality
-from ..outputs.unknown import unknown_in_preview
+from ..runtime.unknown import unknown_in_preview
 
 
 @dataclass(frozen=True)

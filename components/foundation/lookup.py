@@ -18,9 +18,8 @@ from talos_stacks.topology.platforms.scaleway.foundation import (
 )
 
 from ..inputs.plan import check_environment, default_config, missing_secrets, read_config_object, validation_error
-from ..nodes.base import FoundationNetwork
 from ..nodes.scaleway.provider import Locality, environment_for
-from ..runtime.registry import current_program
+from ..runtime.registry import FoundationNetwork, current_program
 
 
 def load_settings(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:

@@ -17,7 +17,7 @@ from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.stackfile.syntax import short_key
 
-from ..runtime.lost_state import is_rebuilding
+from ..runtime.instructions import is_rebuilding
 from ..runtime.registry import current_program
 from .plan import RenderedStack, read_stack_file, validation_error
 from .project_folder import project_folder

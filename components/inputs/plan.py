@@ -3,11 +3,13 @@
 import json
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
 import pulumi
 
+from talos_stacks.core.trees import map_strings, put
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks import check_secret_values
@@ -17,17 +19,15 @@ from talos_stacks.machineconfig.layers import find_orphaned_patches
 from talos_stacks.machineconfig.manifests import bootstrap_objects
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
-from talos_stacks.migration.kubeadm.preflight_inputs import (
-    describe_differences,
-)
+from talos_stacks.migration.kubeadm.preflight_inputs import describe_differences
 from talos_stacks.migration.lost_state import as_import, check_rebuildable
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
-from talos_stacks.migration.validation import validate_stack
+from talos_stacks.migration.validation import Validation, validate_stack
 from talos_stacks.platforms.bare_metal.servers import check_redfish_extra
 from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.state.provider_environment import conflicting_variables
-from talos_stacks.topology import Node, Topology, stackfile
+from talos_stacks.topology import Node, Topology, load, stackfile
 from talos_stacks.topology.hints import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from talos_stacks.topology.platforms import platform_secrets
@@ -36,21 +36,50 @@ from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.topology.stackfile.layers import Layer, has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError
-from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
+from talos_stacks.topology.unknown_values import ALL_KNOWN, OutputKind, UnknownValues
 
 from ..changes.analysis import ERRORS, WARNINGS, analyze, describe
 from ..changes.change import StackChange
-from ..changes.firewall_lockout import check_firewall_lockout
+from ..changes.network import check_firewall_lockout
 from ..nodes import PLATFORMS
 from ..nodes.base import SecretInputs
 from ..runtime.confirmed_inputs import bind_plan, bind_program, bind_rendering
-from ..runtime.lost_state import is_rebuilding
-from ..runtime.plain_hints import address_messages
-from ..runtime.plan_notes import log_note
+from ..runtime.instructions import is_rebuilding
+from ..runtime.messages import address_messages, log_note
 from ..runtime.providers import check_lifecycle_plugin, has_provider
 from ..runtime.registry import current_program
 from .project_folder import project_folder, reject_newer_project
-from .uncertain_findings import find_unknown_patches, without_uncertain
+
+
+def find_unknown_patches(rendered: plan.Plan, project: Path) -> frozenset[Patch]:
+    """Return the patches that read unknown `data`. A template may encode a value, so they are rendered with another."""
+    topology = rendered.topology
+    paths = [path for path, kind in topology.unknown.paths.items() if kind is OutputKind.DATA]
+    if not paths:
+        return frozenset()
+    values = map_strings(str, topology.settings)
+    for path in paths:
+        put(values, path, "other.invalid")
+    other, _ = plan.unchecked_plan(load(values, stack=topology.stack, unknown=topology.unknown), project / "patches")
+    return _patches_of(rendered) - _patches_of(other)
+
+
+def _patches_of(rendered: plan.Plan) -> frozenset[Patch]:
+    return frozenset(rendered.withheld).union(*rendered.patches.values())
+
+
+def without_uncertain(validation: Validation, unknown_patches: frozenset[Patch]) -> Validation:
+    """Return only the findings that hold for any value. If a patch was not rendered, its error has to stay."""
+    rendered = validation.plan
+    if rendered is None or not (rendered.topology.unknown and rendered.is_complete):
+        return validation
+    files = {patch.file for patch in unknown_patches}
+
+    def certain(findings: tuple[Finding, ...]) -> tuple[Finding, ...]:
+        return tuple(found for found in rendered.topology.unknown.certain(findings) if found.location.file not in files)
+
+    return replace(validation, errors=certain(validation.errors), warnings=certain(validation.warnings))
+
 
 _FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
 """The checks that a patch for an older contract fails. They run before the contract is compared with the state."""

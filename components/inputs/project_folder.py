@@ -9,7 +9,7 @@ from talos_stacks.project import is_project
 from talos_stacks.project.release import describe_newer_project
 
 from ..runtime.registry import current_program
-from ..runtime.sdk_patches import is_inline_program
+from ..runtime.sdk import is_inline_program
 
 PROJECT = Path.cwd()
 """The folder in which Pulumi has started the program. An inline program of the Automation API has none."""

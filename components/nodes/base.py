@@ -17,6 +17,7 @@ from talos_stacks.state.machine_changes import MachineChange
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
+from ..runtime.registry import FoundationNetwork
 from .imports import ResourceImporter
 from .machine_reports import MachineReports
 
@@ -39,14 +40,6 @@ class PlatformMessages:
     """Why a new node cannot have the address of a removed one."""
     cluster_rename: str = "shared resources are renamed"
     """What a new cluster name changes on the platform."""
-
-
-@dataclass(frozen=True)
-class FoundationNetwork:
-    """The IDs of a foundation's private network and of its public gateway, if it has one."""
-
-    network: pulumi.Input[str]
-    gateway: pulumi.Input[str] | None
 
 
 @dataclass(frozen=True)

@@ -30,9 +30,8 @@ from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
-from .amendment import Amendment
 from .context import log_progress
-from .firewall_access import admission, rules_source
+from .early_config import Amendment, admission, rules_source
 from .located_nodes import LocatedNodes
 
 MoveAction = Callable[[], Awaitable[None]]

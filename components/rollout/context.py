@@ -1,26 +1,125 @@
-"""What the gates and steps of one update have in common."""
+"""What the gates and steps of one update have in common: the resources of each node, the plan and the clients."""
 
+import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import progress
+from talos_stacks.core.concurrency import Once
+from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.changes import early_config
 from talos_stacks.lifecycle.rollout.health import GetCredentials
+from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, UpdateFacts
+from talos_stacks.lifecycle.updates.pending import PendingChanges, deployed_node, desired_node, plan_changes
+from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
-from ..runtime.progress_log import log_info
-from .registry import NodeRegistry
+from ..nodes.base import ProvisionedNode, ReplacementRejected
+from ..runtime.messages import log_info
+
+
+@dataclass
+class NodeRegistry:
+    """Resources by node name, added as the program declares them.
+
+    Read it only in hooks and late dependencies. These run once it `is_complete`.
+    """
+
+    machines: dict[str, ProvisionedNode] = field(default_factory=dict)
+    configs: dict[str, pulumi.Output[str]] = field(default_factory=dict)
+    memberships: dict[str, pulumi.Resource] = field(default_factory=dict)
+    releases: dict[str, pulumi.Resource] = field(default_factory=dict)
+    """A node whose installer image comes from a patch has no Release."""
+    applies: dict[str, pulumi.CustomResource] = field(default_factory=dict)
+    kubernetes: pulumi.Resource | None = None
+    """The Kubernetes resource of a running cluster. None in a new cluster, where it comes after the applies."""
+    is_complete: asyncio.Event = field(default_factory=asyncio.Event)
+    """Existing machines wait for this, because a program may block between ``Platform`` and ``BringUp``."""
+
+    async def config_of(self, name: str) -> str:
+        """Return a node's desired config, or an empty string if it has none."""
+        return (await self.configs[name].future() if name in self.configs else None) or ""
+
+
+async def wait_for_steps(resources: Iterable[pulumi.Resource]) -> None:
+    """Wait until Pulumi has finished the step of each resource, even with an error. Canceling this affects no step.
+
+    Raises ReplacementRejected, because only the program can then keep the next node from beginning.
+    """
+    steps = asyncio.gather(*(resource.urn.future() for resource in resources), return_exceptions=True)
+    for result in await asyncio.shield(steps):
+        if isinstance(result, ReplacementRejected):
+            raise result
+
+
+class Planner:
+    """The plan of one update. Like the registry, use it only in hooks and late dependencies."""
+
+    def __init__(
+        self,
+        topology: Topology,
+        state: DeployedState,
+        registry: NodeRegistry,
+        replaced: Collection[str] = (),
+        growing: Collection[str] = (),
+    ) -> None:
+        """``replaced`` names the nodes that the update removes and joins again."""
+        self._topology = topology
+        self._state = state
+        self._registry = registry
+        self._replaced = frozenset(replaced)
+        self._growing = frozenset(growing)
+        self.plan = Once(self._plan)
+        """Returns the plan, without the machine changes that only their hooks learn of."""
+
+    async def has_step(self, node: Node, kind: StepKind) -> bool:
+        """Return whether a node takes a step of this kind."""
+        return any(step.kind is kind for step in (await self.plan()).steps.get(node.name, ()))
+
+    async def changing_nodes(self) -> set[str]:
+        """Return the nodes that have a step, or get their config again in order to revert a manual edit."""
+        return {*(await self.plan()).steps, *filter(is_revert_requested, self._state.nodes)}
+
+    async def plan_with_power_off(self, node: Node) -> RolloutPlan:
+        """Return the plan of one node whose platform is about to power it off."""
+        facts = replace(self._facts, machines={node.name: True})
+        return plan_changes(await self._pending([node]), facts, only=node)
+
+    async def changes_kubernetes(self) -> bool:
+        """Return whether Pulumi updates the Kubernetes resource. This compares no configs, so a preview stays fast."""
+        existing = [node for node in self._topology.nodes if node.name in self._state.nodes]
+        pending = await self._pending(existing)
+        return any(pending.updates_kubernetes_resource(node) for node in existing)
+
+    async def early_config(self, node: Node) -> str:
+        """Return the config that a node boots in a shared drain."""
+        return early_config(deployed_node(self._state, node.name), desired_node(await self._pending([node]), node))
+
+    @cached_property
+    def _facts(self) -> UpdateFacts:
+        return UpdateFacts(self._replaced, is_partial=is_partial_update(pulumi.get_stack()), growing=self._growing)
+
+    async def _plan(self) -> RolloutPlan:
+        return plan_changes(await self._pending(self._topology.nodes), self._facts)
+
+    async def _pending(self, nodes: Iterable[Node]) -> PendingChanges:
+        """Wait for the configs of the nodes that the caller will ask about."""
+        configs = {node.name: await self._registry.config_of(node.name) for node in nodes}
+        return PendingChanges(self._topology, self._state, lambda node: configs[node.name])
+
 
 ReadSecurityGroups = Callable[[], Awaitable[Sequence[Mapping[str, Any]]]]
 """Reads the workers' own security groups from the cloud, for the preflight of a kubeadm migration."""

@@ -10,19 +10,37 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots.precaution import Precaution
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
+from talos_stacks.machinery import Bundle
+from talos_stacks.machinery.secrets import from_properties
+from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
-from ..changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
+from ..changes.operations import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
+from ..inputs.plan import RenderedStack
 from ..inputs.project_folder import project_folder
 from ..runtime.registry import current_program
 from .context import as_run_error, log_progress, resolve_credentials
+
+
+def snapshot_keys(plan: RenderedStack, state: StateIndex, corrected: Bundle | None = None) -> OwnKeys:
+    """Use the secrets that the state will have after this update. ``corrected`` replaces the stored ones."""
+    etcd_ca = plan.secrets_source.etcd_ca if plan.secrets_source else None
+    secrets = state.only(tokens.SECRETS)
+    if corrected:
+        etcd_ca = corrected.etcd
+    elif stored := secrets.output("machineSecrets") if secrets else None:
+        etcd_ca = from_properties(stored).etcd
+    return OwnKeys(etcd_ca, plan.config.get(SNAPSHOT_IDENTITY_KEY) or "")
+
 
 _GATED_STEPS = frozenset((MIGRATION, TALOS_UPGRADE, KUBERNETES_UPGRADE))
 _NEVER_REPAIRS = frozenset((MIGRATION, KUBERNETES_UPGRADE))

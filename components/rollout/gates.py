@@ -1,28 +1,98 @@
 """The gates of an update, and the `NodeRunner` that passes each node through them."""
 
+from collections.abc import Container
+from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
-
 import pulumi
-
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.health.cluster import wait_to_join
-from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
+from talos_stacks.lifecycle.health.conditions import Condition
+from talos_stacks.lifecycle.health.conditions import Unmet
+from talos_stacks.lifecycle.health.manifest_status import unapplied_manifests
+from talos_stacks.lifecycle.health.manifest_status import unloaded_manifests
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.polling import assume
+from talos_stacks.lifecycle.health.polling import label
+from talos_stacks.lifecycle.health.polling import wait
+from talos_stacks.lifecycle.node.config_markers import wait_for_configs
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.health import HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.manual_edits import edited_paths
+from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import Node
-
-from .context import RolloutContext, RolloutPart
-from .firewall_access import FirewallAccess
+from .context import RolloutContext
+from .context import RolloutPart
+from .early_config import FirewallAccess
 from .hardware_gate import HardwareGate
-from .image_drift import check_image_drift
 from .migration_gates import MigrationGates
+from talos_stacks.clients.talos.machine_config import images
 
-if TYPE_CHECKING:  # not needed in a preview
+if TYPE_CHECKING:
     from talos_stacks.lifecycle.rollout.runner import NodeRunner
 
-    from .effect_gate import EffectGate
-    from .network_gate import NetworkGate
+    from .effect_gate import EffectGate, NetworkGate
+
+
+async def check_image_drift(
+    node: Addressable, applied: AppliedConfig, desired: str, credentials: Credentials, wait_options: WaitOptions
+) -> None:
+    """Raise ``pulumi.RunError`` if the node runs a Kubernetes image that is in neither config. Warn about other edits.
+
+    The apply would change all components at once, by any number of minor versions. A node that answers with an error
+    passes with a warning, because the apply may be what repairs it. Raises NotReady if the node does not answer.
+    """
+    answer = await wait_for_configs(node, credentials, wait_options)
+    consequence = f"{label(node)}: its config is unreadable, so this one may revert changes made outside Pulumi"
+    configs = assume(answer, {}, wait_options.report, consequence)
+    running = configs.get("v1alpha1")
+    if running is None:
+        return
+    # A staged config is not active yet.
+    stored = configs.get("persistent", running) if applied.mode == "staged" else running
+    if running not in (applied.text, desired):
+        _check_images(node, applied.text, running, desired)
+    if paths := edited_paths(applied.text, stored, desired):
+        pulumi.log.warn(f"{label(node)}: this config reverts changes that were made outside Pulumi: {', '.join(paths)}")
+
+
+def _check_images(node: Addressable, applied: str, running: str, desired: str) -> None:
+    old, new = images(applied), images(desired)
+    drifted = [name for name, image in images(running).items() if image not in (old.get(name), new.get(name, image))]
+    if drifted:
+        raise pulumi.RunError(
+            f"{label(node)}: runs a different image of {', '.join(drifted)} than the Pulumi state records, and applying"
+            " the config would revert that in one step; set versions.kubernetes to the running version, or run"
+            " `talos-stacks up --refresh` to go back by a patch release"
+        )
+
+
+async def wait_for_first_manifests(
+    control_planes: Sequence[Addressable], shown: Container[str], credentials: Credentials, wait_options: WaitOptions
+) -> None:
+    """Wait until every control plane has loaded its manifests, and each manifest is applied. Raises NotReady.
+
+    One node is enough to apply a manifest. The others may still be backing off from their API server's start.
+    """
+    applied: set[str] = set()
+
+    async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+        client = await client_pool.client(machine)
+        if unloaded := await unloaded_manifests(client, shown):
+            return unloaded[0]
+        listed = (await client.manifests()).keys()
+        if listed - applied and (unapplied := await unapplied_manifests(client)):
+            return unapplied[0]
+        applied.update(listed)
+        return None
+
+    condition = Condition("Talos to apply its manifests", check)
+    await wait([(node, [condition]) for node in control_planes], credentials, wait_options=wait_options)
 
 
 class Gates(RolloutPart):
@@ -55,7 +125,7 @@ class Gates(RolloutPart):
     @cached_property
     def network(self) -> "NetworkGate":
         """The gate that tries a network change."""
-        from .network_gate import NetworkGate
+        from .effect_gate import NetworkGate
 
         return NetworkGate(self._context, self.probe, self.effects)
 

@@ -16,11 +16,9 @@ from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.topology import Node
 
-from ..runtime.progress_log import log_info
-from .context import RolloutContext, RolloutPart
+from ..runtime.messages import log_info
+from .context import Planner, RolloutContext, RolloutPart, wait_for_steps
 from .gates import Gates
-from .planner import Planner
-from .registry import wait_for_steps
 from .time_limit import TimeLimit
 
 if TYPE_CHECKING:

@@ -1,22 +1,111 @@
-"""The gates for changes that precede the rollout, while the nodes may not be at the addresses in the topology."""
+"""The gates for changes that precede the rollout, and the removal of a dead node's etcd member.
 
+A retiring node is otherwise removed last. Until then, every health gate would wait for its member, and every
+DaemonSet's rolling update for its Node. The gates would also wait for a learner, so that loses its member too.
+"""
+
+import asyncio
 from collections.abc import Collection, Mapping
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.core import progress
+from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS
+from talos_stacks.lifecycle.health.kubelet import renewal_timeout
+from talos_stacks.lifecycle.health.polling import WaitOptions, assume, find_failing, retry_unknown
+from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from talos_stacks.lifecycle.node.node_gates import NodeGates
-from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node_removal.run import dead_after
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
-from .context import RolloutContext, log_progress
-from .dead_member import remove_dead_member
+from ..runtime.messages import log_info
+from .context import NodeRegistry, RolloutContext, log_progress
 from .gates import Gates
-from .registry import NodeRegistry
+
+
+async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> bool:
+    """Remove the node from etcd and Kubernetes if it is dead. The rest of its removal runs at the end of the update.
+
+    Returns whether its Node is gone. A failure is only a warning, because this update may repair the other members.
+    """
+    task = NodeTask(**task_fields(topology, node, topology.controlplanes))
+    silence = dead_after(topology.rollout.timeout)
+    if node.is_controlplane:
+        silence = max(silence, renewal_timeout(""))  # long enough to see a kubelet with default settings renew
+    wait_options = WaitOptions(timeout=silence, report=log_info)
+    async with wait_options.client_pool(credentials) as client_pool:
+        machine_node = MachineNode(task, client_pool, wait_options)
+        member = EtcdMembership(task, client_pool, wait_options)
+        renewed = await machine_node.last_heartbeat()
+        if not await find_failing([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
+            if node.is_controlplane and await member.is_learner():
+                await _remove_member(node, member, "is only a learner")
+            return False
+        # Its Node's Ready condition would be no evidence: that outlasts the machine while Kubernetes cannot write.
+        renews = await _renews_lease(machine_node, renewed, wait_options)
+        if isinstance(renews, Unknown):
+            # Without an API server no kubelet can renew, and the member would hold up the repair of that.
+            if not (node.is_controlplane and await is_api_down(client_pool, task.control_planes, wait_options)):
+                pulumi.log.warn(f"{node.name} does not respond, but stays for now; its Lease is unknown: {renews.seen}")
+                return False
+            renews = assume(renews, False, log_progress, f"{node.name} counts as dead, although its Lease is unknown")
+        if renews:
+            pulumi.log.warn(f"{node.name} does not respond, but its kubelet renews its Lease, so it is not dead")
+            return False
+        if node.is_controlplane and await member.is_member():
+            await _remove_member(node, member, "does not respond")
+        return await _delete_node(task, machine_node)
+
+
+async def _renews_lease(
+    machine_node: MachineNode, earlier: float | Unknown, wait_options: WaitOptions
+) -> bool | Unknown:
+    """Compare two readings of the Lease that are ``wait_options.timeout`` apart. ``earlier`` is that old."""
+    if isinstance(earlier, Unknown):
+        earlier = await machine_node.last_heartbeat()
+        if isinstance(earlier, Unknown):
+            return earlier
+        await asyncio.sleep(wait_options.timeout)
+    latest = await retry_unknown(machine_node.last_heartbeat, wait_options)
+    return latest if isinstance(latest, Unknown) else earlier < latest
+
+
+async def _remove_member(node: Node, member: EtcdMembership, reason: str) -> None:
+    pulumi.log.info(progress.activity(node, f"is retiring and {reason}, so its etcd member is removed first"))
+    try:
+        await member.force_remove()
+    except (NotReady, TalosError) as error:
+        pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
+
+
+async def _delete_node(task: NodeTask, machine_node: MachineNode) -> bool:
+    """Delete the Node, unless its kubelet still reports or it has a last replica. Return whether the Node is gone."""
+    try:
+        node = await machine_node.read()
+        if node and (node.is_reporting or node.is_foreign):
+            return False
+        if node:
+            await machine_node.require_other_replicas()
+            pulumi.log.info(
+                progress.activity(task.machine, "is retiring and does not respond, so its Node is deleted first")
+            )
+            await machine_node.delete()
+    except (NotReady, KubernetesError) as error:
+        pulumi.log.warn(f"{error}; the Node of {task.machine.name} is deleted at the end of the update instead")
+        return False
+    except OperationError:  # The removal at the end of the update reports it.
+        return False
+    return True
 
 
 class LocatedNodes:

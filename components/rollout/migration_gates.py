@@ -21,7 +21,7 @@ from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
 
 if TYPE_CHECKING:
-    from .migration_successors import SuccessorGate  # not needed in a preview
+    from .migration_checks import SuccessorGate  # not needed in a preview
 
 _RELEASE_HINT = (
     "run `sudo systemctl stop keepalived` on that node, or move kube-vip's manifest out of /etc/kubernetes/manifests;"
@@ -46,7 +46,7 @@ class MigrationGates(RolloutPart):
     @cached_property
     def successors(self) -> "SuccessorGate":
         """The gate that waits until the Talos nodes can take pods."""
-        from .migration_successors import SuccessorGate
+        from .migration_checks import SuccessorGate
 
         assert self._topology.migration  # noqa: S101 - callers check that
         return SuccessorGate(self._context, self._topology.migration)
@@ -128,13 +128,13 @@ class MigrationGates(RolloutPart):
 
     async def _prepare_step(self, node: Node, old: KubeadmNode) -> None:
         """Save the old Node's labels, and repeat the preflight checks whose results can have changed since."""
-        from .migration_preflight import repeat_preflight  # not needed in a preview
+        from .migration_checks import repeat_preflight  # not needed in a preview
 
         if await self.successors.save_labels(node, old):  # Without its Node, the machine has nothing left to lose.
             await repeat_preflight(self._context, old, self.successors.api_servers(node))
 
     async def _check_no_node_reverted(self) -> None:
-        from .reverted_nodes import reject_reverted_nodes  # not needed in a preview
+        from .migration_checks import reject_reverted_nodes  # not needed in a preview
 
         if self._removed:
             await reject_reverted_nodes(self._removed, self._control_planes, await self._credentials())
@@ -144,7 +144,7 @@ class MigrationGates(RolloutPart):
 
         Raises ``pulumi.RunError`` with all preflight findings, NotReady, KubernetesError and SnapshotError.
         """
-        from .migration_preflight import require_preflight  # not needed in a preview
+        from .migration_checks import require_preflight  # not needed in a preview
 
         await self.check_no_node_reverted()
         kubeadm_first = [NodeRef.of(node) for node in sorted(self._control_planes, key=has_talos)]

@@ -27,11 +27,9 @@ from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.topology import Node
 
 from ..resources.node import talos_installation
-from .context import RolloutContext, RolloutPart, warn_of_deviation
+from .context import Planner, RolloutContext, RolloutPart, warn_of_deviation
+from .early_config import PullSettings, installer_amendment, version_amendment, with_installer_settings
 from .gates import Gates
-from .planner import Planner
-from .pull_settings import PullSettings
-from .upgrade_config import installer_amendment, version_amendment, with_installer_settings
 
 T = TypeVar("T", bound=Outage)
 

@@ -19,10 +19,8 @@ from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.topology import Node
 
 from ..nodes.base import ReplacementRejected
-from ..runtime.sdk_patches import at_end_of_run
-from .context import RolloutContext, RolloutPart
-from .planner import Planner
-from .registry import wait_for_steps
+from ..runtime.sdk import at_end_of_run
+from .context import Planner, RolloutContext, RolloutPart, wait_for_steps
 
 NEXT_STEP_SECONDS = 60.0
 """How long an idle update waits for the next step of a node that has begun. With a small ``--parallel``, the waiting

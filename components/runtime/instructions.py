@@ -4,6 +4,8 @@ import os
 from dataclasses import dataclass
 from typing import Self
 
+import pulumi
+
 from talos_stacks.core.internal_variables import (
     CHECK_DELETION,
     CONFIRMED_DRIFT,
@@ -17,6 +19,7 @@ from talos_stacks.core.internal_variables import (
     UNREACHABLE_VMS,
     stacks_with_open_ports,
 )
+from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
 
 @dataclass(frozen=True)
@@ -52,3 +55,15 @@ class Instructions:
             precedes_update=bool(os.environ.get(PRECEDES_UPDATE)),
             confirmed_drift=None if drift is None else frozenset(drift.split()),
         )
+
+
+def is_rebuilding(config: pulumi.Config) -> bool:
+    """Return whether this update imports the stack's own running cluster."""
+    return config.get(RECOVERED_SECRETS_KEY) is not None
+
+
+def reject_leftover_key(config: pulumi.Config) -> None:
+    """Raise ``pulumi.RunError`` if a complete state would still be rebuilt, which would skip a requested rotation."""
+    if is_rebuilding(config):
+        command = f"talos-stacks pulumi config rm {config.full_key(RECOVERED_SECRETS_KEY)} --stack {pulumi.get_stack()}"
+        raise pulumi.RunError(f"the state is rebuilt, but the config still asks for that; run `{command}`")

@@ -1,10 +1,28 @@
-"""Phrases that several change reports share."""
+"""What the program reports through Pulumi: progress, notes, hints and the phrases that they share."""
 
-from collections.abc import Collection, Iterable
+import contextlib
+import signal
+import threading
+from collections.abc import Callable, Collection, Iterable
+from functools import cache
+from typing import Any
 
+import grpc
+import pulumi
+from pulumi.runtime import config, settings
+from pulumi.runtime._callbacks import _CallbackServicer
+from pulumi.runtime.proto.resource_pb2 import SupportsFeatureRequest
+from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
+
+from talos_stacks.core.progress import is_ephemeral
+from talos_stacks.core.secrets.masking import add_secrets, mask
+from talos_stacks.engine.plain_hints import address_plain_hints
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.state.report import is_report_requested
 from talos_stacks.topology import Node, Topology
+
+from .registry import current_program
 
 _MAX_NAMES = 5
 _ENDPOINT_MANUAL = "docs/how-to/networking.md#kubernetes-api-endpoint"
@@ -36,3 +54,98 @@ def removal_suffix(topology: Topology, name: str) -> str:
             steps.append(f"give the cluster an endpoint that outlives it ({_ENDPOINT_MANUAL})")
         steps.append("add a second control plane")
     return f"; before {name} can leave, {join_names(steps)}" if steps else ""
+
+
+class PlanNote(str):
+    """A note that says only what the plan of ``talos-stacks preview`` says too."""
+
+    __slots__ = ()
+
+    def __new__(cls, text: str) -> "PlanNote":
+        """Add the prefix by which a reader of Pulumi's output finds the plan."""
+        return super().__new__(cls, f"plan: {text}")
+
+
+def log_note(note: str) -> None:
+    """Log a note, unless it repeats the plan in a command's preview."""
+    if not (isinstance(note, PlanNote) and pulumi.runtime.is_dry_run() and is_report_requested()):
+        pulumi.log.info(str(note))
+
+
+def log_info(line: str) -> None:
+    """Log a line of an operation. If it is only progress, Pulumi omits it from its diagnostics."""
+    pulumi.log.info(line, ephemeral=is_ephemeral(line))
+
+
+_INTERRUPTED = "the update was interrupted, and a node may stay cordoned; run `pulumi up` again to continue"
+_PROBE_SECONDS = 2
+"""The language host kills the program five seconds after its signal."""
+
+
+def warn_when_interrupted() -> None:
+    """Log a warning before SIGINT ends the program, if Pulumi is still running steps.
+
+    The language host also sends SIGINT after a failure. But by then, Pulumi has waited for all steps and has stopped
+    its resource monitor (``Execute`` in pkg/resource/deploy/deployment_executor.go).
+    """
+    monitor = settings.get_monitor()
+    if not isinstance(monitor, ResourceMonitorStub) or pulumi.runtime.is_dry_run():
+        return
+    # A command prints its own summary. The signals of an inline program belong to its caller.
+    if current_program().instructions.relays_messages or threading.current_thread() is not threading.main_thread():
+        return
+    previous = signal.getsignal(signal.SIGINT)
+
+    def warn_and_resend(number: int, _: object) -> None:
+        signal.signal(number, previous)
+        with contextlib.suppress(grpc.RpcError):
+            monitor.SupportsFeature(SupportsFeatureRequest(), timeout=_PROBE_SECONDS)
+            pulumi.log.warn(_INTERRUPTED)
+        signal.raise_signal(number)
+
+    signal.signal(signal.SIGINT, warn_and_resend)
+
+
+def address_messages() -> None:
+    """Address and mask the program's messages from now on. Every secret of the stack's config counts, used or not."""
+    keys = {*config._SECRET_KEYS.get(), *config.get_config_secret_keys_env()}
+    add_secrets(str(config.get_config(key) or "") for key in keys)
+    _patch_sdk()
+
+
+@cache
+def _patch_sdk() -> None:
+    """Patch the three paths to Pulumi: the log, which also gets a ``RunError``, hook results and callback errors."""
+    log, describe_error = vars(pulumi.log)["_log"], _CallbackServicer.pretty_error
+    vars(pulumi.log)["_log"] = lambda engine, severity, text, *rest: log(engine, severity, _address(text), *rest)
+    patches = {
+        "pretty_error": lambda servicer, error: _address(describe_error(servicer, error)),
+        "do_register_resource_hook": _with_addressed_errors(_CallbackServicer.do_register_resource_hook),
+        "do_register_error_hook": _with_addressed_errors(_CallbackServicer.do_register_error_hook),
+    }
+    for name, method in patches.items():
+        setattr(_CallbackServicer, name, method)
+
+
+def _address(text: str) -> str:
+    text = current_program().unknown.mask(mask(text))
+    if not isinstance(settings.get_monitor(), ResourceMonitorStub):  # a unit test, whose stack does not exist
+        return text
+    return address_plain_hints(pulumi.get_stack(), text)
+
+
+def _with_addressed_errors(register: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
+    def register_hook(servicer: Any, hook: Any) -> Any:
+        request = register(servicer, hook)
+        run_hook = servicer._callbacks[request.callback.token]
+
+        async def run_and_address(arguments: bytes) -> Any:
+            response = await run_hook(arguments)
+            if response.error:
+                response.error = _address(response.error)
+            return response
+
+        servicer._callbacks[request.callback.token] = run_and_address
+        return request
+
+    return register_hook

@@ -1,23 +1,94 @@
-"""Track what a Pulumi program may do only once: declare a cluster or a foundation, and take an etcd snapshot."""
+"""Track what a Pulumi program has done so far: declared a cluster, a foundation or machines, and taken a snapshot."""
 
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
+import pulumi
 from pulumi.runtime import settings
 
 from talos_stacks.topology.unknown_values import UnknownValues
 
-from .held_machines import HeldMachines
 from .instructions import Instructions
+from .sdk import wait_for_hooks, when_program_returns
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.snapshots.settings import OwnKeys
     from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
     from talos_stacks.topology.stackfile.layers import ValueOrigins
 
-    from ..nodes.base import FoundationNetwork
+MANUAL = "docs/how-to/own-machines.md"
+Handler = Callable[[Any], Awaitable[object] | None]
+
+
+@dataclass(frozen=True)
+class HeldMachine:
+    """A resource with `machine_options`."""
+
+    props: pulumi.Inputs = field(repr=False)
+    opts: pulumi.ResourceOptions
+    """The options that the program has given it."""
+    released: asyncio.Future[list[pulumi.Resource]] = field(default_factory=asyncio.Future)
+
+    @property
+    def is_deleted_first(self) -> bool:
+        """Whether a replacement deletes the machine before it creates the next."""
+        return bool(self.opts.delete_before_replace)
+
+    def release(self) -> None:
+        """Let the SDK register the resource."""
+        self.released.set_result([])
+
+
+class HeldMachines:
+    """The resources with `machine_options`. They share each hook, because every hook costs a server."""
+
+    def __init__(self) -> None:
+        self.machines: dict[pulumi.Resource, HeldMachine] = {}
+        self.handlers: dict[tuple[str, str], dict[str, Handler]] = {}
+        """What each kind of hook does, by the type and the name of a resource."""
+        self.has_changed = False
+        """Whether this update has begun to create or update one of them."""
+        in_preview = pulumi.ResourceHookOptions(on_dry_run=True)
+        self.hooks = pulumi.ResourceHookBinding(
+            before_create=[pulumi.ResourceHook("check new machine", self._handler("before_create"), in_preview)],
+            before_update=[
+                pulumi.ResourceHook("gate before machine update", self._handler("before_update"), in_preview)
+            ],
+            after_update=[pulumi.ResourceHook("gate after machine update", self._handler("after_update"))],
+            on_error=[pulumi.ErrorHook("a machine of the program failed", self._handler("on_error"))],
+        )
+        when_program_returns(self._fail_unreleased)
+
+    def _handler(self, kind: str) -> Callable[[Any], Any]:
+        async def handle(args: Any) -> bool:
+            handler = self.handlers.get((args.type, args.name), {}).get(kind)
+            if handler and inspect.isawaitable(result := handler(args)):
+                await result
+            self.has_changed = not pulumi.runtime.is_dry_run()
+            return False  # After an error, do not retry.
+
+        return handle
+
+    def _fail_unreleased(self, error: BaseException | None) -> None:
+        """The SDK would wait for them forever. It reports their error in place of the program's."""
+        wait_for_hooks(self.hooks)  # The first error ends the run.
+        unused = pulumi.RunError(f"a resource has machine_options(), but the program creates no Cluster ({MANUAL})")
+        for machine in self.machines.values():
+            if not machine.released.done():
+                machine.released.set_exception(error if isinstance(error, Exception) else unused)
+
+
+@dataclass(frozen=True)
+class FoundationNetwork:
+    """The IDs of a foundation's private network and of its public gateway, if it has one."""
+
+    network: pulumi.Input[str]
+    gateway: pulumi.Input[str] | None
 
 
 @dataclass
@@ -62,3 +133,27 @@ def current_program() -> ProgramRegistry:
     if monitor not in _BY_MONITOR:
         _BY_MONITOR[monitor] = ProgramRegistry()
     return _BY_MONITOR[monitor]
+
+
+def machine_options(opts: pulumi.ResourceOptions | None = None) -> pulumi.ResourceOptions:
+    """Return ``opts`` with what the resource of a node's ``machine`` needs. Create it before the cluster.
+
+    Pulumi then changes the machine only when the cluster lets it. A replacement creates the new machine first, unless
+    ``opts`` has ``delete_before_replace=True``.
+    """
+    return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(transformations=[_hold]))
+
+
+def _hold(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
+    program = current_program()
+    # The children of a machine inherit this transformation.
+    if _hold not in (args.opts.transformations or ()) or program.cluster_name:
+        return None
+    held = program.machines = program.machines or HeldMachines()
+    machine = held.machines[args.resource] = HeldMachine(args.props, args.opts)
+    own = pulumi.ResourceOptions(
+        depends_on=pulumi.Output.from_input(machine.released),
+        hooks=held.hooks,
+        delete_before_replace=machine.is_deleted_first,  # This overrides the provider's choice.
+    )
+    return pulumi.ResourceTransformationResult(args.props, args.opts.merge(own))

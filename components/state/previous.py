@@ -13,8 +13,8 @@ from talos_stacks.engine.invocation import UNKNOWN_COMMAND, invocations
 from talos_stacks.state import Resource, StateIndex, urn_name
 from talos_stacks.state.report import ProgramReport, send
 
-from ..runtime.sdk_patches import is_inline_program
-from .release import is_newer_state
+from ..runtime.sdk import is_inline_program
+from .guards import is_newer_state
 
 MACHINE_SECRETS = tokens.SECRETS
 

@@ -8,7 +8,7 @@ from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
 from ..inputs.plan import RenderedStack, missing_secrets, validation_error
 from ..runtime.registry import current_program
-from ..runtime.sdk_patches import after_last_step, at_end_of_run, is_inline_program
+from ..runtime.sdk import after_last_step, at_end_of_run, is_inline_program
 
 
 async def open_gateway_ports(plan: RenderedStack) -> None:

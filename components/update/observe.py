@@ -1,32 +1,153 @@
-"""Find out what the change rules cannot see in the state. An update without such a change contacts no node."""
+"""Ask the nodes what the state cannot tell. An update that needs no answer contacts no node."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable
+from collections.abc import Callable
+from collections.abc import Iterable
+from collections.abc import Mapping
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TypeVar
-
 import pulumi
-
-from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
+from talos_stacks.clients.talos import Client
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos import hardware
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
-from talos_stacks.machineconfig.final_config import FinalConfig, generate_args
+from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
-from talos_stacks.machineconfig.version_changes.conditions import DEFAULT_TIME_SERVER, uses_dhcp
-from talos_stacks.machineconfig.version_changes.table import TIME_SERVER_NTS, VERSION_CHANGES
-from talos_stacks.machinery import ConfigError, generate_configuration
+from talos_stacks.machineconfig.version_changes.conditions import DEFAULT_TIME_SERVER
+from talos_stacks.machineconfig.version_changes.conditions import uses_dhcp
+from talos_stacks.machineconfig.version_changes.table import TIME_SERVER_NTS
+from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery import generate_configuration
 from talos_stacks.state import StateIndex
 from talos_stacks.state.kept_settings import with_kept_behavior
 from talos_stacks.state.machine_secrets import DeployedSecrets
-
-from ..changes.breaking_changes import find_breakages
 from ..changes.change import StackChange
-from ..changes.observations import Observations
-from ..changes.version_changes import depends_on_pods, nodes_with_new_behavior
 from ..inputs.plan import RenderedStack
+import shlex
+from collections.abc import Collection
+from pulumi.runtime import mocks
+from pulumi.runtime import settings
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.engine.invocation import invocations
+from talos_stacks.engine.invocation import is_partial_update
+from talos_stacks.engine.invocation import option_values
+from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.conditions import in_maintenance
+from talos_stacks.lifecycle.health.polling import NODE_PROBE
+from talos_stacks.lifecycle.updates.pending import PendingChanges
+from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report import is_report_requested
+from talos_stacks.state.report import send
+from talos_stacks.topology import Node
+from talos_stacks.topology import Topology
+from ..changes.change import Observations
+from ..changes.read_once import find_breakages
+from ..changes.talos_version import depends_on_pods
+from ..changes.talos_version import nodes_with_new_behavior
+from ..runtime.registry import current_program
+from talos_stacks.engine.invocation import is_replacement_requested
+from talos_stacks.engine.invocation import replace_targets
+
+async def with_drift(
+    stored: DeployedState, state: DeployedState, plan: RenderedStack, replaced: Collection[str]
+) -> DeployedState:
+    """Add to ``state``, which has caught up with ``stored``, what was changed outside Pulumi.
+
+    Of the previews, only that of an `up` contacts the nodes for this.
+    """
+    if not (state.kubeconfig and _is_part_of_update()):
+        return state
+    from talos_stacks.lifecycle.updates.catch_up import find_drift  # these are slow to import
+    from talos_stacks.lifecycle.updates.found_work import found_work
+
+    def config_of(node: Node) -> str:
+        final = plan.final_config(node)
+        return final.text if final else ""
+
+    pending = PendingChanges(plan.topology, state, config_of)
+    drift = await find_drift(pending, admin_candidates(state)[0], replaced, _confirmed_nodes(plan))
+    if pulumi.runtime.is_dry_run():
+        send(ProgramReport(found=found_work(stored, drift.state)))
+    for name, actions in drift.state.ahead.drift.items():
+        pulumi.log.warn(f"{name}: differs from the Pulumi state, so this update will {actions}")
+    for name, actions in drift.unplanned.items():
+        problem = f"{name} has drift that this update's plan leaves out; to {actions}, run a plain `talos-stacks up`"
+        pulumi.log.warn(problem)
+        send(ProgramReport(unverified=[problem]))
+    if names := join_names(sorted(drift.uncompared), limit=5):
+        send(ProgramReport(caveats=[f"{names} could not be checked for drift when the update began"]))
+        if pulumi.runtime.is_dry_run() and not is_report_requested():  # Only a command holds the update to its preview.
+            pulumi.log.warn(f"{names}: cannot be checked for drift; the update undoes any, which may need a reboot")
+    if migration := plan.topology.migration:
+        send(ProgramReport(caveats=[f"{node.name} still runs kubeadm" for node in migration.left]))
+    return drift.state
+
+
+def _is_part_of_update() -> bool:
+    instructions = current_program().instructions
+    if instructions.is_deletion_check or isinstance(settings.get_monitor(), mocks.MockMonitor):
+        return False
+    if instructions.precedes_update or not pulumi.runtime.is_dry_run():
+        return True
+    return any(command.operation == "up" for command in invocations(pulumi.get_stack()))
+
+
+def _confirmed_nodes(plan: RenderedStack) -> Collection[str] | None:
+    """Return the nodes whose drift this update may undo, or None for all. A kubeadm migration has no slot for that."""
+    stack = pulumi.get_stack()
+    if plan.topology.migration or is_partial_update(stack) or option_values("--plan", stack=stack):
+        return ()
+    return current_program().instructions.confirmed_drift
+
+
+async def resume_first_update(state: DeployedState, resources: StateIndex, topology: Topology) -> DeployedState:
+    """Return the state with the bootstrap and the configs that are lost. Raises ``pulumi.RunError``.
+
+    Once an update has finished, or for a cluster that ran before the stack did, this contacts no node.
+    """
+    if state.kubeconfig or not state.talos_cas or state.is_import(topology) or topology.migration:
+        return state
+    if any(topology.unknown.invented.is_in(node.address) for node in topology.controlplanes):
+        return state
+    state = await _without_lost_bootstrap(state, resources, topology)
+
+    async def has_lost_config(client_pool: ClientPool, node: Node) -> bool:
+        """A machine keeps its config only in memory until it is installed. A VM is installed from the start."""
+        return not node.is_vm and node.name in state.configured and await in_maintenance(client_pool, node)
+
+    async with NODE_PROBE.client_pool(admin_candidates(state)[0]) as client_pool:
+        results = await asyncio.gather(*(has_lost_config(client_pool, node) for node in topology.nodes))
+    lost = {node.name for node, is_lost in zip(topology.nodes, results, strict=True) if is_lost}
+    return replace(state, uninstalled=lost)
+
+
+async def _without_lost_bootstrap(state: DeployedState, resources: StateIndex, topology: Topology) -> DeployedState:
+    """Only the user can ask for a second bootstrap, because the first etcd may have had data."""
+    bootstrap = resources.only(tokens.BOOTSTRAP)
+    if bootstrap is None:
+        return state
+    existence = await etcd.existence(topology.controlplanes, admin_candidates(state)[0], wait_options=NODE_PROBE)
+    if existence.exists is not False:
+        return state
+    if is_replacement_requested(bootstrap, replace_targets()):
+        return replace(state, is_bootstrapped=False)
+    raise pulumi.RunError(
+        "nothing was changed: the state has a bootstrap, but no control plane has etcd data, and a cluster is never"
+        " bootstrapped twice by itself. If the cluster had data, run `talos-stacks etcd restore SNAPSHOT`. To start an"
+        f" empty etcd, run `talos-stacks up --replace {shlex.quote(bootstrap.urn)}`"
+    )
+
 
 T = TypeVar("T")
 _CONCURRENCY = 50

@@ -4,24 +4,70 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import cached_property
 from typing import Any
-
 import pulumi
-
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import stored_topology
-
-from ..inputs.cluster_args import ClusterArgs
-from ..inputs.plan import RenderedStack, prepare, read_secrets_source
+from ..inputs.plan import RenderedStack
+from ..inputs.plan import prepare
+from ..inputs.plan import read_secrets_source
 from ..inputs.project_folder import use_project_folder
 from ..inputs.substitutes import deployed_settings
-from ..inputs.topology_input import load_settings, read_given
 from ..runtime.registry import current_program
-from ..runtime.sdk_patches import require_pulumi_version, resolve_depends_on
-from .own_machines import MachineSteps, check_machines, with_departed
 from .own_parts import with_own_parts
 from .state_loader import StateLoader
-from .waiting_checks import announce_unknown
+from collections.abc import Sequence
+from talos_stacks.engine.invocation import option_values
+from talos_stacks.findings import format_path
+from talos_stacks.state.report import ProgramReport
+from talos_stacks.state.report import send
+from talos_stacks.topology.unknown_values import OutputKind
+from talos_stacks.topology.unknown_values import UnknownValues
+from ..cluster_args import ClusterArgs
+from ..inputs.topology import load_settings
+from ..inputs.topology import read_given
+from ..runtime.messages import name_list
+from ..runtime.sdk import require_pulumi_version
+from ..runtime.sdk import resolve_depends_on
+from .own_parts import MachineSteps
+from .own_parts import check_machines
+from .own_parts import with_departed
+
+_ADDRESS_CHECKS = ("networks and duplicate addresses", "address changes", "routes")
+_CHECKS = {
+    OutputKind.ADDRESS: _ADDRESS_CHECKS,
+    OutputKind.ADDRESS_PER_FAMILY: _ADDRESS_CHECKS,
+    OutputKind.LINK_ADDRESS: _ADDRESS_CHECKS,
+    OutputKind.NODE_NETWORK: _ADDRESS_CHECKS,
+    OutputKind.PUBLIC_ADDRESS: ("routes", "the platform's network"),
+    OutputKind.NETWORK: ("firewall access",),
+    OutputKind.ID: ("the platform's network",),
+    OutputKind.NAME: ("the platform's network",),
+}
+
+
+def announce_unknown(unknown: UnknownValues, secrets: Sequence[str]) -> None:
+    """Log one note, and keep invented values out of later messages. Raises ``pulumi.RunError`` for --save-plan."""
+    if not (unknown or secrets):
+        return
+    current_program().unknown = unknown
+    names = name_list([*map(format_path, unknown.paths), *secrets])
+    # The values decide more than inputs, such as whether a node moves, and a plan cannot leave that open.
+    send(ProgramReport(unplannable=["depends on Outputs that are not known yet"]))
+    stack = pulumi.get_stack()
+    if plans := option_values("--save-plan", stack=stack):
+        raise pulumi.RunError(
+            f"--save-plan {plans[-1]}: only the update knows {names}, so it might not follow this plan; save it with"
+            f" `talos-stacks preview --stack {stack} --plans DIR`, or update without a plan"
+        )
+    checks = [check for kind in unknown.paths.values() for check in _CHECKS.get(kind, ())]
+    if ("endpoint",) in unknown.paths or ("network", "vip") in unknown.paths:
+        checks.append("another cluster at the endpoint")
+    checks.append("the machine configs with these values")
+    pulumi.log.info(
+        f"not known yet: {names}. The update runs the checks that wait for them before it configures any node:"
+        f" {', '.join(dict.fromkeys(checks))}"
+    )
 
 
 class Planning:

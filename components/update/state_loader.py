@@ -13,12 +13,9 @@ from talos_stacks.state.machine_secrets import DeployedSecrets
 from talos_stacks.topology import Topology
 
 from ..inputs.plan import validation_error
-from ..state.address_mapping import AddressMapping
-from ..state.cert_renewal import CertRenewal
+from ..state.guards import reject_newer_state, reject_used_plan
+from ..state.migrations import AddressMapping, CertRenewal, SecretsCorrection
 from ..state.previous import StateReader
-from ..state.release import reject_newer_state
-from ..state.saved_plan import reject_used_plan
-from ..state.secrets_correction import SecretsCorrection
 
 
 @dataclass(frozen=True)

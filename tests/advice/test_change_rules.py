@@ -8,8 +8,8 @@ from functools import cache
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.ephemeral import check_ephemeral_disk
-from talos_stacks.components.changes.held_nodes import check_replacements
+from talos_stacks.components.changes.disks import check_ephemeral_disk
+from talos_stacks.components.changes.nodes import check_replacements
 
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields

@@ -2,7 +2,7 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.reverted_nodes import reject_reverted_nodes
+from talos_stacks.components.rollout.migration_checks import reject_reverted_nodes
 
 from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.talos import NotReady

@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pulumi
 import pytest
 from talos_stacks.components.inputs import project_folder
-from talos_stacks.components.outputs import unknown
+from talos_stacks.components.runtime import unknown
 from talos_stacks.components.stack import assemble
 from talos_stacks.components.state.previous import StateReader
 
@@ -97,7 +97,7 @@ def deploy(tmp_path_factory):
             patch.object(StateReader, "resources", list(previous.state.values()) if previous else []),
             patch.object(unknown, "_unknown", lambda value: value),  # so that a preview has all values of an update
             patch.object(Client, "__init__", side_effect=AssertionError("no node may be contacted")),
-            patch("talos_stacks.components.changes.firewall_lockout.source_address", return_value=None),
+            patch("talos_stacks.components.changes.network.source_address", return_value=None),
             patch("talos_stacks.components.nodes.proxmox.queries._read_token", return_value=None),
             suppress(TargetsStoredError),
         ):

@@ -12,15 +12,14 @@ import psutil
 import pulumi
 from pulumi.runtime import mocks, resource
 from pulumi.runtime.proto import resource_pb2
-from talos_stacks.components.inputs import imported_pki
+from talos_stacks.components.inputs import pki
 from talos_stacks.components.nodes import machine_reports
 from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.rollout.hooks import Rollout
-from talos_stacks.components.runtime.sdk_patches import disable_debug_data
+from talos_stacks.components.runtime.sdk import disable_debug_data
 from talos_stacks.components.stack import assemble
-from talos_stacks.components.testing.engine import Monitor, run_in_monitor
-from talos_stacks.components.testing.mocks import ClusterMocks
-from talos_stacks.components.testing.mocks import plain as plain
+from talos_stacks.components.testing import ClusterMocks, Monitor, run_in_monitor
+from talos_stacks.components.testing import plain as plain
 from talos_stacks.components.update import new_cluster
 
 from talos_stacks.lifecycle.node.open_records import OpenRecords
@@ -123,7 +122,7 @@ def run_program(
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
         patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
         patch.object(layers, "load_topologies", _load_examples_once),
-        nullcontext() if has_endpoint else patch.object(imported_pki, "_find_cluster", AsyncMock(return_value=None)),
+        nullcontext() if has_endpoint else patch.object(pki, "_find_cluster", AsyncMock(return_value=None)),
         nullcontext() if has_endpoint else patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
         _without_debug_data(),
     ):

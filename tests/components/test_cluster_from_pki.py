@@ -10,7 +10,7 @@ import pulumi
 import pytest
 import yaml
 from talos_stacks.components.bring_up_steps import BringUpSteps
-from talos_stacks.components.inputs.imported_pki import require_stored_pki
+from talos_stacks.components.inputs.pki import require_stored_pki
 from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 from talos_stacks.components.rollout import kubeadm_admins
 from talos_stacks.components.state.previous import StateReader

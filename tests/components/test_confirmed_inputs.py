@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.inputs.cluster_args import ClusterArgs
+from talos_stacks.components.cluster_args import ClusterArgs
 from talos_stacks.components.inputs.plan import render_patches
 from talos_stacks.components.runtime.confirmed_inputs import bind_input, bind_plan, bind_program
 from talos_stacks.components.stack import load_stack

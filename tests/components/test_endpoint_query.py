@@ -9,7 +9,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, load_pem_private_key
-from talos_stacks.components.inputs.imported_pki import check_endpoint, kubernetes_ca
+from talos_stacks.components.inputs.pki import check_endpoint, kubernetes_ca
 
 from talos_stacks.clients.talos import https
 from talos_stacks.machinery import KeyPair

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pulumi
 import pytest
 from talos_stacks.components.foundation import changes
-from talos_stacks.components.foundation.deletions import Deletions
+from talos_stacks.components.foundation.changes import Deletions
 
 from talos_stacks.core import tokens
 from talos_stacks.engine import invocation

@@ -5,7 +5,7 @@ import zlib
 
 import pulumi
 import pytest
-from talos_stacks.components.testing.engine import Monitor
+from talos_stacks.components.testing import Monitor
 
 from talos_stacks import run_with_mocks
 from tests.checkout import ROOT

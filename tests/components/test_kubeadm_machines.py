@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 import pulumi
 import pytest
 from talos_stacks.components.nodes import PLATFORMS
-from talos_stacks.components.update import kubeadm_machines
+from talos_stacks.components.update import machines
 from talos_stacks.components.update.machines import finish_update
 
 from talos_stacks.core import tokens
@@ -47,8 +47,8 @@ def update(memory, monkeypatch):
     async def run(settings, state=(SECRETS,), nodes=None):
         reports = []
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: False)
-        monkeypatch.setattr(kubeadm_machines, "log_progress", memory.report)
-        monkeypatch.setattr(kubeadm_machines, "send", reports.append)
+        monkeypatch.setattr(machines, "log_progress", memory.report)
+        monkeypatch.setattr(machines, "send", reports.append)
         topology = load(settings)
         config = Mock(require_secret=lambda _: pulumi.Output.secret(CREDENTIAL["secret"]))
         change = Mock(

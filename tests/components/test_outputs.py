@@ -12,7 +12,7 @@ from google.protobuf.json_format import MessageToDict
 from pulumi.runtime import rpc
 from talos_stacks.components.runtime.registry import current_program
 from talos_stacks.components.state.previous import StateReader
-from talos_stacks.components.update import planning, waiting_checks
+from talos_stacks.components.update import planning
 
 from talos_stacks import BootImagesArgs, Cluster, ClusterArgs, MachineSecretsArgs
 from talos_stacks.clients.talos import address_map, https
@@ -342,7 +342,7 @@ def test_resource_that_is_named_after_an_unknown_value_shows_its_location():
 
 
 def test_saved_plan_is_rejected_only_with_unknown_values(monkeypatch):
-    monkeypatch.setattr(waiting_checks, "option_values", lambda *_, stack: ["plan.json"])
+    monkeypatch.setattr(planning, "option_values", lambda *_, stack: ["plan.json"])
     Run(bare_metal(), WORKER, convert=pulumi.Output.from_input)
     with pytest.raises(pulumi.RunError, match=r"--save-plan plan\.json: only the update knows nodes\[3\]\.address"):
         Run(bare_metal(), WORKER)

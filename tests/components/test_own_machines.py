@@ -8,12 +8,12 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.inputs import plan as planning
+from talos_stacks.components.rollout.dependencies import ReplacementOrder
 from talos_stacks.components.rollout.hooks import Rollout
-from talos_stacks.components.rollout.replacement_order import ReplacementOrder
 from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.state.previous import StateReader
-from talos_stacks.components.update import machines, own_machines
-from talos_stacks.components.update.own_machines import MachineSteps, with_departed
+from talos_stacks.components.update import machines, own_parts
+from talos_stacks.components.update.own_parts import MachineSteps, with_departed
 
 import talos_stacks as ts
 from talos_stacks.core import tokens
@@ -140,8 +140,8 @@ async def step_errors(
 @pytest.fixture
 def notes(monkeypatch):
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: True)
-    monkeypatch.setattr(own_machines, "is_partial_update", lambda _: False)
-    monkeypatch.setattr(own_machines, "log_note", (logged := []).append)
+    monkeypatch.setattr(own_parts, "is_partial_update", lambda _: False)
+    monkeypatch.setattr(own_parts, "log_note", (logged := []).append)
     return logged
 
 
@@ -190,7 +190,7 @@ def test_nodes_cannot_swap_their_machines(monkeypatch):
 
 @pytest.mark.parametrize("hook", ["before_create", None])  # without a hook, an earlier update has created it
 async def test_partial_update_replaces_no_machine(notes, monkeypatch, hook):
-    monkeypatch.setattr(own_machines, "is_partial_update", lambda _: True)
+    monkeypatch.setattr(own_parts, "is_partial_update", lambda _: True)
     assert "omit --target" in await step_errors("lab-worker-01", hook)
 
 

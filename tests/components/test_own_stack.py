@@ -4,15 +4,15 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
-from talos_stacks.components.foundation.renaming import find_aliases
-from talos_stacks.components.runtime import own_stack
+from talos_stacks.components.foundation.foundation import find_aliases
+from talos_stacks.components.runtime import sdk
 
 FAILED = "invocation of pulumi:pulumi:readStackOutputs returned an error: failed to load checkpoint:"
 
 
 @pytest.fixture
 def invoke(monkeypatch):
-    monkeypatch.setattr(own_stack, "_PAUSES", (0, 0))
+    monkeypatch.setattr(sdk, "_PAUSES", (0, 0))
     monkeypatch.setattr(pulumi.runtime, "invoke_async", mock := AsyncMock())
     return mock
 
@@ -27,5 +27,5 @@ async def test_foundation_repeats_a_read_that_coincides_with_a_write(invoke):
 async def test_lasting_error_is_raised(invoke, cause, reads):
     invoke.side_effect = Exception(f"{FAILED} {cause}")
     with pytest.raises(Exception, match=cause):
-        await own_stack.read_resource_outputs()
+        await sdk.read_resource_outputs()
     assert invoke.await_count == reads

@@ -62,7 +62,7 @@ def test_another_platform_needs_confirmation_but_a_new_stack_does_not(kind: str)
 
 def test_program_stops_before_it_creates_a_provider(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(StateReader, "read_during", reading(state(kind)))
-    monkeypatch.setattr("talos_stacks.components.cluster_base.secrets_args", Mock(side_effect=AssertionError))
+    monkeypatch.setattr("talos_stacks.components.cluster.secrets_args", Mock(side_effect=AssertionError))
     with pytest.raises(
         pulumi.RunError, match=f"{NEW} would receive the platform's credential, but the state has {OLD}"
     ):
@@ -72,9 +72,7 @@ def test_program_stops_before_it_creates_a_provider(kind: str, monkeypatch: pyte
 def test_deletion_check_of_destroy_uses_the_settings_in_the_state(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(CHECK_DELETION, "yes")
     monkeypatch.setattr(StateReader, "read_during", reading(state(kind)))
-    monkeypatch.setattr(
-        "talos_stacks.components.cluster_base.secrets_args", shared := Mock(side_effect=pulumi.RunError)
-    )
+    monkeypatch.setattr("talos_stacks.components.cluster.secrets_args", shared := Mock(side_effect=pulumi.RunError))
     with pytest.raises(pulumi.RunError):
         requests(cluster(kind, NEW, insecure=True), secrets=SECRETS, preview=True)
     assert PlatformApi.of_topology(shared.call_args.args[0].plan.topology) == PlatformApi(kind, OLD, insecure=False)

@@ -4,11 +4,11 @@ import re
 
 import pulumi
 import pytest
-from talos_stacks.components.outputs.kubernetes_providers import guard_kubeconfig
-from talos_stacks.components.outputs.unknown import NewCredentials, new_cas
-from talos_stacks.components.state.cert_renewal import CertRenewal
+from talos_stacks.components.kubeconfig import guard_kubeconfig
+from talos_stacks.components.runtime.unknown import NewCredentials, new_cas
+from talos_stacks.components.state.migrations import CertRenewal
 from talos_stacks.components.state.previous import StateReader
-from talos_stacks.components.testing.mocks import _machine_secrets
+from talos_stacks.components.testing import _machine_secrets
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.core import tokens

@@ -64,7 +64,7 @@ ABANDONED = """
 import asyncio, sys
 import talos_stacks
 from pulumi.runtime import stack
-from talos_stacks.components.runtime.sdk_patches import at_end_of_run
+from talos_stacks.components.runtime.sdk import at_end_of_run
 
 sys.kept = list(sys.modules.values())  # Python clears the names of the modules that are still in use at exit.
 

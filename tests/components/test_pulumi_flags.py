@@ -6,7 +6,7 @@ from functools import cache
 import pulumi
 import pytest
 from talos_stacks.components.changes.operations import ClusterUrns
-from talos_stacks.components.update.pulumi_flags import check_irreplaceable, check_partial_update
+from talos_stacks.components.update.checks import check_irreplaceable, check_partial_update
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import UNREACHABLE_VMS

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pulumi
 import pytest
-from talos_stacks.components.relay.recovery import Recovery
+from talos_stacks.components.relay.bootstrap import Recovery
 
 from talos_stacks.core.internal_variables import CONFIRMED_INPUTS
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage

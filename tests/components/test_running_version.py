@@ -4,7 +4,7 @@ import asyncio
 from unittest.mock import Mock
 
 import pytest
-from talos_stacks.components.outputs.running_version import warn_of_other_version
+from talos_stacks.components.machine_config import warn_of_other_version
 
 from talos_stacks.state.report import report_file, start_report
 from talos_stacks.topology import load

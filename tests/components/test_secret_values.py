@@ -2,8 +2,8 @@
 
 import pulumi
 import pytest
+from talos_stacks.components.resources.cluster import ManifestSecrets
 from talos_stacks.components.resources.node import LifecycleProvider
-from talos_stacks.components.resources.secrets import ManifestSecrets
 
 from talos_stacks import MachineConfig, MachineConfigArgs, MachineSecrets, MachineSecretsArgs
 from talos_stacks.clients.talos import Credentials, address_map

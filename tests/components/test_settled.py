@@ -9,7 +9,7 @@ import pulumi
 import pytest
 from talos_stacks.components.runtime.instructions import Instructions
 from talos_stacks.components.runtime.registry import ProgramRegistry
-from talos_stacks.components.update import settled
+from talos_stacks.components.update import report
 
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.talos import Code, TalosError
@@ -86,23 +86,23 @@ async def test_only_the_inputs_of_the_last_whole_update_need_no_other(difference
     request_report(tmp_path, monkeypatch)
     start_report()
     monkeypatch.setattr("sys.argv", [str(shutil.copy(DATA / "__main__.py", tmp_path))])
-    monkeypatch.setattr(settled, "current_program", lambda: program)
-    monkeypatch.setattr(settled, "is_partial_update", lambda _: difference == "partial update")
+    monkeypatch.setattr(report, "current_program", lambda: program)
+    monkeypatch.setattr(report, "is_partial_update", lambda _: difference == "partial update")
     monkeypatch.setattr("talos_stacks.lifecycle.updates.settled.is_settled", AsyncMock(return_value=True))
 
     async def run(*, is_preview):
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: is_preview)
-        return await pulumi.Output.from_input(settled.with_inputs(change, bundle, {"id": "a"})).future()
+        return await pulumi.Output.from_input(report.with_inputs(change, bundle, {"id": "a"})).future()
 
     stored = await run(is_preview=False)
     assert stored["id"] == "a"
     cluster = {"urn": f"urn::p::{tokens.CLUSTER}::a", "type": tokens.CLUSTER, "outputs": {FINISHED: stored}}
     change.deployed = replace(deployed, resources=StateIndex([cluster]))
-    monkeypatch.setattr(settled, "is_partial_update", lambda _: False)
+    monkeypatch.setattr(report, "is_partial_update", lambda _: False)
     if difference == "inputs":
         program.inputs = {"a patch=2"}
     elif difference == "release":
-        monkeypatch.setattr(settled, "installed_release", lambda: "99.0.0")
+        monkeypatch.setattr(report, "installed_release", lambda: "99.0.0")
     elif difference == "program":
         (tmp_path / "__main__.py").write_text("import os")
     elif difference == "outage":

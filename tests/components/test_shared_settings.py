@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pulumi
 import pytest
-from talos_stacks.components.inputs.cluster_args import ClusterArgs
+from talos_stacks.components.cluster_args import ClusterArgs
 from talos_stacks.components.stack import load_stack
 
 from talos_stacks.topology import stackfile

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from talos_stacks.components.inputs.snapshot_keys import snapshot_keys
+from talos_stacks.components.rollout.etcd_backup import snapshot_keys
 
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 from talos_stacks.components.bring_up_steps import BringUpSteps
-from talos_stacks.components.rollout.upgrade_config import installer_amendment
+from talos_stacks.components.rollout.early_config import installer_amendment
 
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout import usable_cluster

@@ -12,7 +12,7 @@ import pulumi
 import pytest
 from pulumi.provider.experimental.property_value import PropertyValue
 from pulumi.runtime import mocks
-from talos_stacks.components.runtime.plain_hints import address_messages
+from talos_stacks.components.runtime.messages import address_messages
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.summary import Preview

@@ -85,7 +85,7 @@ def test_citations_in_the_repository_resolve():
 
 def test_messages_cite_only_pages_that_a_project_has(project: Path):
     cited = list(citations(ROOT, (name for name in repository_files() if name.startswith(SHIPPED))))
-    assert ("components/changes/node_changes.py", "docs/how-to/nodes.md#retire-a-node") in cited
+    assert ("components/changes/nodes.py", "docs/how-to/nodes.md#retire-a-node") in cited
     assert broken_citations(cited, project) == [RENDERED]
 
 

@@ -17,8 +17,8 @@ import asyncio, os, signal
 import psutil, pulumi
 from talos_stacks import progress
 from talos_stacks.components.rollout.context import log_progress
-from talos_stacks.components.runtime.interruption import warn_when_interrupted
-from talos_stacks.components.runtime.sdk_patches import run_blocking
+from talos_stacks.components.runtime.messages import warn_when_interrupted
+from talos_stacks.components.runtime.sdk import run_blocking
 
 def end(*_):
     pulumi.log.info("the program got SIGINT")

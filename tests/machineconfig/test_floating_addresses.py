@@ -2,7 +2,7 @@
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.cluster_settings import check_excluded_endpoint
+from talos_stacks.components.changes.network import check_excluded_endpoint
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import build_shared_config

@@ -2,12 +2,11 @@
 
 import re
 from functools import cache
-
 from tests.checkout import ROOT
 
 PACKAGES = ("components", "talos_stacks")
 EXCLUDED = {
-    "components/testing/": "It runs the program with mocks, and reaches no cluster.",
+    "components/testing.py": "It runs the program with mocks, and reaches no cluster.",
     "talos_stacks/cli/commands/cost.py": "It only prints an estimate.",
     "talos_stacks/machinery/": "Its tests compare it with Talos's own library.",
     "talos_stacks/simulator/": "It reaches no real cluster, and the contract tests hold it to recordings.",
@@ -15,20 +14,20 @@ EXCLUDED = {
 """The modules and folders that have no guard to break, each with the reason."""
 
 KINDS = {
-    "credentials": r"provider_credentials/|new_credential",
+    "credentials": r"provider_credentials/|new_credential|state/guards",
     "drains": r"drain|outage|reboot|kubernetes_node|machine_change|transforms/|talos_upgrade/run|kept_link",
     "erasures": r"eras|delet|destroy|wipe|confirm|last_replicas|invocation|stack_update|commands/(replace|reset)",
-    "flags": r"flags|invocation|replace_targets|engine/selection",
+    "flags": r"flags|update/checks|invocation|replace_targets|engine/selection",
     "identity": r"identity|roster|trust|talos/guard|leaving_vms|up/preparation",
-    "kubeadm": r"kubeadm|rollout/migration|imported_pki|running_cluster",
+    "kubeadm": r"kubeadm|rollout/migration|inputs/pki|running_cluster",
     "locks": r"[/_]lock|recovery/recover",
-    "plans": r"saved_plan|confirmed_inputs|approval/|fingerprint",
+    "plans": r"saved_plan|state/guards|confirmed_inputs|approval/|fingerprint",
     "ports": r"engine/ports/|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
     "resuming": r"(begun|failed|unfinished)_update|interrupted|leftover|replacements|bootstrap\.|effect_gate|/steps",
     "secrets": r"secret|mask|redaction|machine_config|start_guards|deployed/update",
     "snapshots": r"snapshot|etcd_backup|etcd/restore",
-    "time-limit": r"time_limit|deadline",
+    "time-limit": r"time_limit|deadline|changes/operations",
 }
 """Shorthands for parts of the scope, as patterns that a path contains. A module does not need to match one."""
 

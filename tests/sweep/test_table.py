@@ -38,7 +38,7 @@ NOT_REACHED = {
     "It needs a kubeadm PKI, as in components/test_cluster_from_pki.py": (
         "components/rollout/kubeadm_admins.py::bind_kubeadm_admins",
     ),
-    "It only records that the preflight has passed": ("components/rollout/migration_preflight.py::require_preflight",),
+    "It only records that the preflight has passed": ("components/rollout/migration_checks.py::require_preflight",),
 }
 """The functions with a changing call that no operation of the table makes while all of its calls work."""
 _KUBERNETES_CHANGES = ("apply", "delete", "merge", "post")

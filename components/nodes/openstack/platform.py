@@ -9,7 +9,7 @@ from talos_stacks.core import tokens
 from talos_stacks.machineconfig import DiskImage
 from talos_stacks.topology import Node, Topology
 
-from ...outputs.unknown import hide_substitutes
+from ...runtime.unknown import hide_substitutes
 from ..base import PlatformArgs, image_timeouts
 from . import changes
 from .changes import check_previous_gateway, describe_unapplied, gateway_outputs

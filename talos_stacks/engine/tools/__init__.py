@@ -86,7 +86,7 @@ PULUMI = Tool(
     name="pulumi",
     package="github.com/pulumi/pulumi/pkg/v3/cmd/pulumi",
     module="github.com/pulumi/pulumi/pkg/v3",
-    oldest=(3, 274, 1),  # as in Pulumi.yaml; components/runtime/sdk_patches.py has the reason
+    oldest=(3, 274, 1),  # as in Pulumi.yaml; components/runtime/sdk.py has the reason
     version_arguments=("version",),
     folder=Path(__file__).parent / "pulumi",
     linker_flags="-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v{version}",

@@ -3,8 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.observations import Observations
+from talos_stacks.components.changes.change import Observations, StackChange
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.update_records import BegunUpdate, ChangeRecord, Targets

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 from talos_stacks.components.changes.config_impact import ConfigImpactReporter
-from talos_stacks.components.changes.volume_selectors import check_lost_volumes
+from talos_stacks.components.changes.disks import check_lost_volumes
 
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.final_config import generate_args

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 from talos_stacks.components.changes import config_impact
-from talos_stacks.components.changes.config_values import ConfigValues
+from talos_stacks.components.changes.config_impact import ConfigValues
 
 from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets

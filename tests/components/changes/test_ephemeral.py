@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from talos_stacks.components.changes.ephemeral import check_ephemeral_disk
+from talos_stacks.components.changes.disks import check_ephemeral_disk
 
 from talos_stacks.machineconfig import make_plan
 from tests.components.changes.support import ROOT, change_of

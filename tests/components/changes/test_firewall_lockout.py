@@ -3,8 +3,8 @@
 from ipaddress import IPv4Address
 
 import pytest
-from talos_stacks.components.changes import firewall_lockout
-from talos_stacks.components.changes.firewall_lockout import check_firewall_lockout, source_address
+from talos_stacks.components.changes import network
+from talos_stacks.components.changes.network import check_firewall_lockout, source_address
 
 from tests.machineconfig.stacks import stack
 
@@ -12,7 +12,7 @@ FIREWALL = {"talosApi": "10.1.0.0/16"}
 
 
 def run_from(monkeypatch, address: str | None) -> None:
-    monkeypatch.setattr(firewall_lockout, "source_address", lambda _: IPv4Address(address) if address else None)
+    monkeypatch.setattr(network, "source_address", lambda _: IPv4Address(address) if address else None)
 
 
 def test_blocked_source_address_gets_a_warning(monkeypatch):

@@ -2,7 +2,7 @@
 
 import pytest
 from talos_stacks.components.changes.analysis import ERRORS, analyze
-from talos_stacks.components.changes.held_nodes import check_replacements
+from talos_stacks.components.changes.nodes import check_replacements
 
 from talos_stacks.machineconfig import PlanError
 from tests.components.changes.support import change_of, lab_plan, versions

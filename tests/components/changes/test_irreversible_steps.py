@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.irreversible_steps import irreversible_steps
+from talos_stacks.components.changes.operations import irreversible_steps
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, ETCD

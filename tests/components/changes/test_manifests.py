@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
-from talos_stacks.components.changes.manifests import _report, _report_secrets
+from talos_stacks.components.changes.config_impact import _report, _report_secrets
 
 from tests.versions import TALOS
 

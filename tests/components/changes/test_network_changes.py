@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 from talos_stacks.components.changes.config_impact import ConfigImpactReporter
-from talos_stacks.components.changes.network_causes import describe_causes
+from talos_stacks.components.rollout.effect_gate import describe_causes
 
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.final_config import build_final_config

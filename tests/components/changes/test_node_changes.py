@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.node_removal import describe_replacement
+from talos_stacks.components.changes.nodes import describe_replacement
 
 from talos_stacks.topology import load
 from tests.components.changes.support import (

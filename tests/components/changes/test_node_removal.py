@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-from talos_stacks.components.changes.node_removal import describe_replacement, replacement_hooks
+from talos_stacks.components.changes.nodes import describe_replacement, replacement_hooks
 
 from talos_stacks.topology import load
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from talos_stacks.components.changes.pinned_images import effective_installer
+from talos_stacks.components.changes.kubernetes_version import effective_installer
 
 from tests.components.changes.support import (
     Edit,

@@ -4,7 +4,7 @@ import re
 from dataclasses import replace
 
 import pytest
-from talos_stacks.components.changes.rebuilds import check_rebuilds
+from talos_stacks.components.changes.quorum import check_rebuilds
 from talos_stacks.components.update.secrets_rotation import _node_inputs
 
 from talos_stacks.state.update_records import BegunUpdate, Targets

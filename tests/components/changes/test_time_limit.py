@@ -2,7 +2,7 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.changes.time_limit import effective_deadline
+from talos_stacks.components.changes.operations import effective_deadline
 
 from talos_stacks.core.internal_variables import DEADLINE
 from talos_stacks.engine.invocation import Invocation
@@ -39,7 +39,7 @@ def test_change_that_cannot_pause_ignores_the_limit_with_a_warning(edit, reason,
 @pytest.mark.parametrize(("of_command", "expected"), [("", 5500), ("7.5", 7.5)])
 def test_variable_counts_from_the_start_of_pulumi_unless_a_command_has_a_deadline(of_command, expected, monkeypatch):
     command = Invocation(["up"], None, environment={STOP_AFTER: "1h30m"}, started=100)
-    monkeypatch.setattr("talos_stacks.components.runtime.deadline.invocations", lambda _: [command])
+    monkeypatch.setattr("talos_stacks.components.changes.operations.invocations", lambda _: [command])
     monkeypatch.setenv(DEADLINE, of_command)
     assert effective_deadline(change_of()) == Deadline(expected)
 

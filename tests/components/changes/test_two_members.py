@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
-from talos_stacks.components.changes import two_members
+from talos_stacks.components.changes import quorum
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.update.quorum import check_config_reboots, check_machine_reboots
+from talos_stacks.components.update.shared import check_config_reboots, check_machine_reboots
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.update_records import BegunUpdate
@@ -120,5 +120,5 @@ async def test_replaced_member_does_not_reboot(plan):
 
 @pytest.mark.parametrize("cause", CAUSES)
 async def test_partial_update_may_leave_the_reboot_out(plan, cause, monkeypatch):
-    monkeypatch.setattr(two_members, "is_partial_update", lambda _: True)
+    monkeypatch.setattr(quorum, "is_partial_update", lambda _: True)
     assert await rejection(plan("1"), plan("1 2", cause), cause) == ""

@@ -2,7 +2,7 @@
 
 import pytest
 from pyrage.x25519 import Identity
-from talos_stacks.components.changes.irreversible_steps import UNTESTED_UPGRADE, irreversible_steps
+from talos_stacks.components.changes.operations import UNTESTED_UPGRADE, irreversible_steps
 
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machinery.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS, NEXT_KUBERNETES, NEXT_TALOS

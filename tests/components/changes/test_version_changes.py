@@ -9,8 +9,7 @@ from typing import Any
 
 import pytest
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
-from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.observations import Observations
+from talos_stacks.components.changes.change import Observations, StackChange
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.version_changes.table import SUMMARIES, VERSION_CHANGES

@@ -4,8 +4,7 @@ from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
-from talos_stacks.components.relay.bootstrap import bootstrap_once
-from talos_stacks.components.relay.recovery import Recovery
+from talos_stacks.components.relay.bootstrap import Recovery, bootstrap_once
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError, SnapshotStorage

@@ -7,8 +7,7 @@ from types import SimpleNamespace
 import pulumi
 import pytest
 from pulumi.runtime import stack
-from talos_stacks.components.relay.calls import StoppedError
-from talos_stacks.components.relay.server import Relay
+from talos_stacks.components.relay.server import Relay, StoppedError
 
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
 from talos_stacks.lifecycle.node.spec import NodeRef

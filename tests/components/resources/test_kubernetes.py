@@ -4,7 +4,7 @@ import asyncio
 
 import pulumi
 import pytest
-from talos_stacks.components.resources.kubernetes import _image_inputs, public_images
+from talos_stacks.components.resources.cluster import _image_inputs, public_images
 
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS

@@ -7,8 +7,8 @@ from pathlib import Path
 import pulumi
 import pytest
 import yaml
-from talos_stacks.components.changes.manifests import _describe_changes
-from talos_stacks.components.resources.manifests import _manifest_inputs, visible_manifests
+from talos_stacks.components.changes.config_impact import _describe_changes
+from talos_stacks.components.resources.cluster import _manifest_inputs, visible_manifests
 
 from talos_stacks.clients.talos.machine_config import digest
 from talos_stacks.lifecycle.manifests.spec import changed

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock, patch
 
 import pulumi
-from talos_stacks.components.rollout.prepull import InstallerPullError
+from talos_stacks.components.rollout.upgrade_preflight import InstallerPullError
 from talos_stacks.components.update import unfinished_update
 from talos_stacks.components.update.machines import finish_update
 from talos_stacks.components.update.unfinished_update import StoredUpdate

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pulumi
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.time_limit import effective_deadline
+from talos_stacks.components.changes.operations import effective_deadline
 from talos_stacks.components.nodes.base import ProvisionedNode
 from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder

@@ -2,7 +2,7 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.apply_mode import choose_apply_mode
+from talos_stacks.components.talos_resources import choose_apply_mode
 
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import AppliedConfig, DeployedState

@@ -3,7 +3,7 @@
 from functools import cache
 
 import pytest
-from talos_stacks.components.rollout.dead_member import remove_dead_member
+from talos_stacks.components.rollout.located_nodes import remove_dead_member
 
 from talos_stacks.clients.talos import Code
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology

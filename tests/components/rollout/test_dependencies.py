@@ -10,10 +10,8 @@ import pytest
 from pulumi.runtime import rpc
 from talos_stacks.components.nodes.base import ReplacementRejected
 from talos_stacks.components.rollout import dependencies
-from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
-from talos_stacks.components.rollout.planner import Planner
-from talos_stacks.components.rollout.rebuild_order import RebuildOrder
-from talos_stacks.components.rollout.registry import NodeRegistry
+from talos_stacks.components.rollout.context import NodeRegistry, Planner
+from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder, RebuildOrder
 
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos

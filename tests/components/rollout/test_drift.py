@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.rollout import time_limit
-from talos_stacks.components.update import drift
+from talos_stacks.components.update import observe
 
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.clients.kubernetes import Node
@@ -274,10 +274,10 @@ async def test_program_undoes_drift_only_where_no_plan_leaves_it_out(
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: is_preview)
-    monkeypatch.setattr(drift, "admin_candidates", lambda _: [deployed.memory.credentials])
+    monkeypatch.setattr(observe, "admin_candidates", lambda _: [deployed.memory.credentials])
     deployed.memory["w1"].schematic = "a" * 64
     start_report()
-    state = await drift.with_drift(deployed.state, deployed.state, plan(START), ())
+    state = await observe.with_drift(deployed.state, deployed.state, plan(START), ())
     observed = {
         "undone": state.ahead.releases,
         "named": reported().unverified,

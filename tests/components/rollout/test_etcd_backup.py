@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
+from talos_stacks.components.changes.operations import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
 from talos_stacks.components.rollout import etcd_backup
 from talos_stacks.components.runtime.registry import ProgramRegistry
 

@@ -5,9 +5,8 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.context import RolloutContext
-from talos_stacks.components.rollout.firewall_access import FirewallAccess
-from talos_stacks.components.rollout.registry import NodeRegistry
+from talos_stacks.components.rollout.context import NodeRegistry, RolloutContext
+from talos_stacks.components.rollout.early_config import FirewallAccess
 
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.lifecycle.health.polling import WaitOptions

@@ -4,7 +4,7 @@ from ipaddress import ip_address
 from unittest.mock import Mock
 
 import pytest
-from talos_stacks.components.rollout.direct_route import require_direct_routes
+from talos_stacks.components.rollout.hardware_gate import require_direct_routes
 
 from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.state.deployed import AppliedConfig, DeployedState

@@ -6,11 +6,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.context import RolloutContext
+from talos_stacks.components.rollout.context import NodeRegistry, RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 from talos_stacks.components.rollout.hardware_gate import HardwareGate
 from talos_stacks.components.rollout.hooks import Rollout
-from talos_stacks.components.rollout.registry import NodeRegistry
 
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Code, NotReady, TalosError

@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout import migration_preflight
+from talos_stacks.components.rollout import migration_checks
 from talos_stacks.components.rollout.context import RolloutContext
 
 from talos_stacks.clients.kubernetes import Client, nodes
@@ -40,8 +40,8 @@ def namespace(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
         return {}
 
     monkeypatch.setattr(kubernetes_node, "ready_api", ready_api)
-    monkeypatch.setattr(migration_preflight.https, "certificates", certificates)
-    monkeypatch.setattr(migration_preflight, "project_folder", lambda: golden.CORP.parent)
+    monkeypatch.setattr(migration_checks.https, "certificates", certificates)
+    monkeypatch.setattr(migration_checks, "project_folder", lambda: golden.CORP.parent)
     return kube_system
 
 
@@ -52,7 +52,7 @@ def context_of(topology, groups=None):
 async def start_migration(migrated: list[str], **kubeadm: Any) -> None:
     """Append to ``migrated`` if the preflight passes."""
     topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(kubeadm)))
-    async with migration_preflight.require_preflight(context_of(topology), [CONTROL_PLANE]):
+    async with migration_checks.require_preflight(context_of(topology), [CONTROL_PLANE]):
         migrated.append("node")
 
 
@@ -70,7 +70,7 @@ async def test_all_findings_block_the_migration_until_waived(
     assert migrated == [] and "annotations" not in namespace["metadata"]
     await start_migration(migrated, waivers=[*waivers, {"check": "cilium-envoy", "reason": "already fixed"}])
     assert "kubeadm.waivers: cilium-envoy matches no finding; remove it" in capfd.readouterr().err
-    assert migrated == ["node"] and migration_preflight.PASSED_ANNOTATION in namespace["metadata"]["annotations"]
+    assert migrated == ["node"] and migration_checks.PASSED_ANNOTATION in namespace["metadata"]["annotations"]
     await start_migration(migrated)
     assert migrated == ["node"] * 2, "the preflight is not repeated"
 
@@ -80,9 +80,9 @@ async def test_only_cloud_security_groups_limit_the_cni(
     namespace: dict[str, Any], monkeypatch: pytest.MonkeyPatch, stack: Any, is_limited: bool
 ) -> None:
     plans: list[MigrationTarget] = []
-    monkeypatch.setattr(migration_preflight, "preflight", lambda _, plan, *__: plans.append(plan))
-    monkeypatch.setattr(migration_preflight, "_enforce", lambda _: None)
-    async with migration_preflight.require_preflight(context_of(load(stack)), [CONTROL_PLANE]):
+    monkeypatch.setattr(migration_checks, "preflight", lambda _, plan, *__: plans.append(plan))
+    monkeypatch.setattr(migration_checks, "_enforce", lambda _: None)
+    async with migration_checks.require_preflight(context_of(load(stack)), [CONTROL_PLANE]):
         assert [plan.opens_only_cilium_ports for plan in plans] == [is_limited]
 
 
@@ -91,7 +91,7 @@ async def test_node_evidence_is_read_from_a_folder(
 ) -> None:
     (tmp_path / "evidence").mkdir()
     (tmp_path / "evidence/all.yaml").write_text((golden.CORP / "evidence.yaml").read_text())
-    monkeypatch.setattr(migration_preflight, "project_folder", lambda: tmp_path)
+    monkeypatch.setattr(migration_checks, "project_folder", lambda: tmp_path)
     with pytest.raises(pulumi.RunError) as raised:
         await start_migration([], evidence="evidence")
     assert "[clock]" not in str(raised.value)
@@ -104,7 +104,7 @@ async def test_pass_is_not_recorded_if_the_snapshot_fails(
         def append(self, _: str) -> None:
             raise SnapshotError("the snapshot cannot be stored")
 
-    monkeypatch.setattr(migration_preflight, "_enforce", lambda _: None)
+    monkeypatch.setattr(migration_checks, "_enforce", lambda _: None)
     with pytest.raises(SnapshotError):
         await start_migration(FailingSnapshot())
     assert "annotations" not in namespace["metadata"]
@@ -126,7 +126,7 @@ async def test_preflight_runs_again_once_the_first_step_is_undone(namespace, mon
         return iter([*changed, *others])
 
     monkeypatch.setattr(nodes, "nodes", registered)
-    namespace["metadata"]["annotations"] = {migration_preflight.PASSED_ANNOTATION: "2026-12-01T00:00:00Z"}
+    namespace["metadata"]["annotations"] = {migration_checks.PASSED_ANNOTATION: "2026-12-01T00:00:00Z"}
     migrated = []
     await start_migration(migrated)
     changed = [first]
@@ -146,7 +146,7 @@ async def test_node_ports_are_compared_with_the_security_groups_in_the_cloud(nam
         ]
 
     with pytest.raises(pulumi.RunError) as raised:  # the cluster has other findings too
-        async with migration_preflight.require_preflight(context_of(load(stack), groups), [CONTROL_PLANE]):
+        async with migration_checks.require_preflight(context_of(load(stack), groups), [CONTROL_PLANE]):
             pass
     assert ("[service-ports]" in str(raised.value)) is is_closed
 
@@ -159,7 +159,7 @@ async def test_each_step_reads_the_security_groups_again(namespace, monkeypatch,
     topology, rule = load(stack), {"direction": "ingress", "ethertype": "IPv4", "protocol": protocol}
     groups = AsyncMock(return_value=[{"id": group, "security_group_rules": [rule]}] if protocol else [])
     with pytest.raises(pulumi.RunError) as raised:  # the cluster has other findings too
-        await migration_preflight.repeat_preflight(
+        await migration_checks.repeat_preflight(
             context_of(topology, groups), topology.kubeadm.nodes[0], [CONTROL_PLANE]
         )
     assert ("[service-ports]" in str(raised.value)) is is_closed

@@ -172,7 +172,7 @@ async def test_dead_machine_is_removed_although_the_pod_network_is_broken(steps)
 async def test_pod_network_is_checked_if_it_is_unknown_whether_the_machine_is_dead(steps, monkeypatch):
     steps.label("master-1", {"node-role.kubernetes.io/control-plane": ""})
     unknown = AsyncMock(return_value=Unknown("no answer", ""))
-    monkeypatch.setattr("talos_stacks.components.rollout.migration_successors.has_ready_node", unknown)
+    monkeypatch.setattr("talos_stacks.components.rollout.migration_checks.has_ready_node", unknown)
     steps.memory.workloads.cut = [{"cp-0", "master-1"}]
     with pytest.raises(NotReady, match="master-1 cannot reach a pod on cp-0"):
         await steps.before_removal("node-1")

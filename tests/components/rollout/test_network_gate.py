@@ -4,9 +4,9 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.amendment import Amendment
 from talos_stacks.components.rollout.context import RolloutContext
-from talos_stacks.components.rollout.network_gate import NetworkGate
+from talos_stacks.components.rollout.early_config import Amendment
+from talos_stacks.components.rollout.effect_gate import NetworkGate
 
 from talos_stacks.clients.talos import Client, NotReady
 from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 import pytest_asyncio
-from talos_stacks.components.rollout import prepull
-from talos_stacks.components.rollout.prepull import InstallerPullError, pull_installers
+from talos_stacks.components.rollout import upgrade_preflight
+from talos_stacks.components.rollout.upgrade_preflight import InstallerPullError, pull_installers
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.lifecycle.health.polling import WaitOptions
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 @pytest_asyncio.fixture
 async def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
     """A lab with the node `a`, which is upgraded to the next patch release."""
-    monkeypatch.setattr(prepull, "NodeFacts", lambda *_: SimpleNamespace(installer=NEXT))
+    monkeypatch.setattr(upgrade_preflight, "NodeFacts", lambda *_: SimpleNamespace(installer=NEXT))
     async for lab in running(tmp_path):
         await start_machine_with_version(lab, TALOS)
         yield lab

@@ -1,8 +1,8 @@
 """The registry settings that a node gets before it pulls the images of an upgrade."""
 
 import pytest
-from talos_stacks.components.rollout.prepull import InstallerPullError
-from talos_stacks.components.rollout.pull_settings import with_pull_settings
+from talos_stacks.components.rollout.early_config import with_pull_settings
+from talos_stacks.components.rollout.upgrade_preflight import InstallerPullError
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.machinery import parse_configuration
@@ -66,7 +66,7 @@ async def test_node_that_was_down_gets_the_settings_before_its_own_upgrade(stack
 
 
 async def test_partial_update_amends_only_the_node_that_it_upgrades(stack, monkeypatch):
-    monkeypatch.setattr("talos_stacks.components.rollout.pull_settings.is_partial_update", lambda _: True)
+    monkeypatch.setattr("talos_stacks.components.rollout.early_config.is_partial_update", lambda _: True)
     memory = stack.deploy()
     await start_upgrade(stack, MIRROR)
     assert (memory["cp1"].config, memory["w1"].config) == (config_of("controlplane", MIRROR), config_of("worker"))

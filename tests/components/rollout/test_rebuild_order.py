@@ -6,9 +6,8 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from talos_stacks.components.rollout.context import NodeRegistry, Planner
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
-from talos_stacks.components.rollout.planner import Planner
-from talos_stacks.components.rollout.registry import NodeRegistry
 
 from tests.components.changes.support import change_of, lab_plan, unchanged, versions, without
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, settle

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.prepull import InstallerPullError
+from talos_stacks.components.rollout.upgrade_preflight import InstallerPullError
 
 from talos_stacks.clients.talos import ApplyMode, Code, NotReady
 from talos_stacks.clients.talos.models import Stage

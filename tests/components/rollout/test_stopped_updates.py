@@ -80,7 +80,7 @@ def deploy(stack, probe, plan, monkeypatch):
 
     def run(commit):
         deployed = Stack(stack.memory, plan(commit))
-        monkeypatch.setattr("talos_stacks.components.changes.time_limit.read_deadline", lambda: deployed.deadline)
+        monkeypatch.setattr("talos_stacks.components.changes.operations.read_deadline", lambda: deployed.deadline)
         monkeypatch.setattr(time_limit, "at_end_of_run", lambda _: None)  # The end of an update cancels all its tasks.
         return deployed
 

@@ -7,13 +7,13 @@ from typing import Any
 from unittest import mock
 
 import pytest
-from talos_stacks.components.rollout.shared_drain import SharedDrain
-from talos_stacks.components.rollout.upgrade_config import (
+from talos_stacks.components.rollout.early_config import (
     installer_amendment,
     with_extensions,
     with_installer_settings,
     with_version_choices,
 )
+from talos_stacks.components.rollout.shared_drain import SharedDrain
 
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef

@@ -8,8 +8,7 @@ import pytest
 from talos_stacks.components.rollout import upgrade_preflight
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.hooks import Rollout
-from talos_stacks.components.rollout.prepull import InstallerPullError
-from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
+from talos_stacks.components.rollout.upgrade_preflight import InstallerPullError, UpgradePreflight
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health import etcd

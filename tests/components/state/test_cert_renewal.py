@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pulumi
-from talos_stacks.components.state.cert_renewal import CertRenewal
+from talos_stacks.components.state.migrations import CertRenewal
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.lifecycle.rotation import generate

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from talos_stacks.components.state.disk_gaps import remove_disk_gaps
+from talos_stacks.components.state.migrations import remove_disk_gaps
 
 from talos_stacks.core import tokens
 

@@ -2,7 +2,7 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.state.failed_updates import require_refresh_after_failure
+from talos_stacks.components.state.guards import require_refresh_after_failure
 from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.state.host_outage import MANUAL, HostOutage

@@ -5,9 +5,9 @@ import os
 
 import pulumi
 import pytest
-from talos_stacks.components.foundation.protection import with_protection
+from talos_stacks.components.foundation.changes import with_protection
+from talos_stacks.components.state.guards import is_allowed_by_plan, planned_release, reject_used_plan
 from talos_stacks.components.state.previous import StateReader
-from talos_stacks.components.state.saved_plan import is_allowed_by_plan, planned_release, reject_used_plan
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import Invocation
@@ -36,7 +36,7 @@ def test_program_rejects_a_plan_from_before_the_last_update(tmp_path, monkeypatc
 def plan(tmp_path, monkeypatch):
     """The plan of a Pulumi that was started in another folder."""
     command = Invocation(["up", "--plan", "overridden.json", "--plan", "plan.json"], tmp_path)
-    for module in ("engine.invocation", "components.state.saved_plan"):
+    for module in ("engine.invocation", "components.state.guards"):
         monkeypatch.setattr(f"talos_stacks.{module}.invocations", lambda _: [command])
     return tmp_path / "plan.json"
 

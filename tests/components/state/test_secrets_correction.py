@@ -9,8 +9,8 @@ from unittest.mock import Mock
 import pulumi
 import pytest
 from cryptography import x509
-from talos_stacks.components.state import secrets_correction
-from talos_stacks.components.state.secrets_correction import correct_secrets
+from talos_stacks.components.state import migrations
+from talos_stacks.components.state.migrations import correct_secrets
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.core import tokens
@@ -86,7 +86,7 @@ def test_secrets_stay_without_a_migration():
 
 @pytest.mark.slow
 def test_program_corrects_the_secrets_once_and_says_so(monkeypatch):
-    monkeypatch.setattr(secrets_correction, "corrected_secrets", compute := Mock(return_value=RIGHT))
+    monkeypatch.setattr(migrations, "corrected_secrets", compute := Mock(return_value=RIGHT))
     monkeypatch.setattr("pulumi.log.warn", warn := Mock())
 
     def migrate(registration):

@@ -6,7 +6,7 @@ from functools import cache
 
 import pulumi
 import pytest
-from talos_stacks.components.transforms import guard, options
+from talos_stacks.components.transforms import guard
 from talos_stacks.components.transforms.samples import CLUSTER_OPTIONS, FOUNDATION_OPTIONS, Sample
 
 from talos_stacks.core import tokens
@@ -234,7 +234,7 @@ def test_sample_shows_no_secret_as_a_plain_value():
 def test_manual_lists_the_guarded_options():
     section = (ROOT / "docs/reference/library.md").read_text().partition("### Guarded options")[2].partition("\n#")[0]
     first_cells = " ".join(re.findall(r"^\| (`.*?) \|", section, re.MULTILINE))
-    listed = {*options.GUARDED, *options.NOT_ADDED_TO_OPERATIONS, *options.NOT_ADDED_TO_ANY}
+    listed = {*guard.GUARDED, *guard.NOT_ADDED_TO_OPERATIONS, *guard.NOT_ADDED_TO_ANY}
     assert set(re.findall(r"`(\w+)`", first_cells)) == listed
 
 

@@ -32,7 +32,7 @@ sys.exit(port_keeper.main())
 PROGRAM = """\
 import json, os, pathlib, signal, sys, threading, types
 import psutil, pulumi
-from talos_stacks.components.runtime.sdk_patches import run_blocking
+from talos_stacks.components.runtime.sdk import run_blocking
 from talos_stacks.components.update.gateway_ports import open_gateway_ports
 from talos_stacks.engine.ports import port_keeper
 from talos_stacks.topology import load

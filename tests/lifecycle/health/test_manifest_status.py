@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from talos_stacks.components.rollout.first_manifests import wait_for_first_manifests
+from talos_stacks.components.rollout.gates import wait_for_first_manifests
 
 from talos_stacks.clients.talos import Client, NotReady
 from talos_stacks.lifecycle.health import propagation

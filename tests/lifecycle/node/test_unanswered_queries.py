@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout.image_drift import check_image_drift
+from talos_stacks.components.rollout.gates import check_image_drift
 
 from talos_stacks.clients.talos import ApplyMode, Code, NotReady, TalosError
 from talos_stacks.lifecycle.node.annotations import CORDON, SOAK, UNVERIFIED

@@ -5,8 +5,8 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from subprocess import CompletedProcess
 
-from talos_stacks.components.changes.added_links import check_static_address
 from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.network import check_static_address
 
 from talos_stacks.cli.commands.raise_contract.files import write
 from talos_stacks.cli.configs.rendered_configs import prepare

@@ -1,5 +1,5 @@
 equivalent:
-  components/rollout/migration_preflight.py:
+  components/rollout/migration_checks.py:
     '_is_under_way always topology.kubeadm': Only a migration has a preflight. The condition narrows the type.
   talos_stacks/cli/deployed/kubeadm_machines.py:
     'revert_removals always state.resources is not None': A command's context reads the state with its resources. The operand narrows the type.

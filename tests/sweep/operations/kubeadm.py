@@ -1,8 +1,7 @@
 """The removal of a kubeadm machine, with the hook that saves its labels."""
 
-from talos_stacks.components.rollout.context import RolloutContext
-from talos_stacks.components.rollout.migration_successors import SuccessorGate
-from talos_stacks.components.rollout.registry import NodeRegistry
+from talos_stacks.components.rollout.context import NodeRegistry, RolloutContext
+from talos_stacks.components.rollout.migration_checks import SuccessorGate
 
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load

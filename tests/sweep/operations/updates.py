@@ -7,12 +7,11 @@ from ipaddress import ip_address
 from types import SimpleNamespace
 
 import pulumi
-from talos_stacks.components.relay.apply import apply_config
 from talos_stacks.components.relay.bootstrap import bootstrap_once
-from talos_stacks.components.relay.calls import retry
-from talos_stacks.components.relay.trust import NodeTrust
+from talos_stacks.components.relay.server import retry
+from talos_stacks.components.relay.trust import NodeTrust, apply_config
 from talos_stacks.components.rollout.address_moves import AddressMoves
-from talos_stacks.components.rollout.dead_member import remove_dead_member
+from talos_stacks.components.rollout.located_nodes import remove_dead_member
 
 from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.clients.talos.gen.resources_pb2 import AddressStatusSpec, LinkStatusSpec

@@ -1,0 +1,119 @@
+"""Rules for the disks of running nodes: their encryption, a disk for /var, and user volumes."""
+
+from collections.abc import Collection, Iterator
+
+from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.machineconfig.disk_settings import (
+    ephemeral_selector,
+    is_selector_repair,
+    selected_slot,
+    volume_settings,
+)
+from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
+from talos_stacks.machineconfig.paths import ConfigPath
+from talos_stacks.machineconfig.pod_impact import ConfigPair, find_lost_storage
+from talos_stacks.state.deployed import AppliedConfig
+from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.disks import SlottedDisk
+
+from ..runtime.messages import removal_suffix
+from .change import StackChange
+
+_MANUAL = "docs/how-to/secrets.md#encrypt-disks"
+
+
+def check_disk_keys(change: StackChange) -> Iterator[Finding]:
+    """Reject encryption settings that do not match a node's existing partitions.
+
+    Talos encrypts a partition when it creates it, and does not mount one that does not match the config.
+    """
+    if change.topology.rollout.apply_mode == "staged":  # The user wipes the volume before the reboot.
+        return
+    for old, node in change.existing_nodes:
+        if paths := _lockout_paths(change, old, node):
+            yield Finding.at(
+                (*change.topology.place_of(node), "diskEncryption"),
+                NOTHING,
+                f"does not match how the disks of {node.name} were created ({', '.join(paths)}): the node could not"
+                " open them after its next boot",
+                "restore the previous settings, or keep one of the old keys for one update; to recreate the disks,"
+                " change the settings of one node at a time, retire that node and add it again, which loses their data"
+                f" ({_MANUAL}){removal_suffix(change.topology, node.name)}",
+            )
+
+
+def _lockout_paths(change: StackChange, old: AppliedConfig, node: Node) -> list[str]:
+    changed = changed_bootstrap_fields(old.text, change.render_text(node))
+    return [str(field.location) for field in changed if field.locks_out]
+
+
+def check_ephemeral_disk(change: StackChange, rejoining: Collection[str]) -> Iterator[Finding]:
+    """Reject a disk that /var is not on, unless the node gets a new machine. Talos finds EPHEMERAL by its label."""
+    installed = (change.state.configured & change.state.joined) - set(rejoining)
+    for old, node in change.existing_nodes:
+        disk = change.topology.platform.ephemeral_of(node)
+        if not isinstance(disk, SlottedDisk) or node.name not in installed or node.hold:
+            continue
+        selector = ephemeral_selector(old.configuration)
+        slot = selected_slot(selector)
+        if selector == "system_disk":
+            current, undo = "its system disk", "remove the key"
+        elif slot not in (None, disk.slot):
+            current, undo = f"the disk in slot {slot}", f"set its slot back to {slot}"
+        else:
+            continue
+        message = f"cannot apply to {node.name}: its /var is on {current}, and Talos does not move it"
+        hint = (
+            f"{undo}, or set it for one node at a time and run `talos-stacks replace {node.name}`, which erases all"
+            f" disks of that node (docs/how-to/nodes.md#replace-a-machine){removal_suffix(change.topology, node.name)}"
+        )
+        yield Finding.at((*change.topology.place_of(node), "ephemeral"), NOTHING, message, hint)
+
+
+def check_repaired_selectors(change: StackChange) -> Iterator[Finding]:
+    """Warn that a Proxmox VE volume which never found its disk hides what pods have written to its path since."""
+    for old, node in change.existing_nodes:
+        volumes = change.topology.platform.volumes_of(node)
+        if node.selected_disk or not volumes:
+            continue
+        if not (final := change.render(node)):
+            continue
+        before = {volume.id: volume.selector for volume in volume_settings(old.configuration)}
+        after = {volume.id: volume.selector for volume in volume_settings(final.configuration)}
+        for name, volume in volumes.items():
+            if is_selector_repair(before.get(f"u-{name}"), after.get(f"u-{name}")):
+                yield Finding.at(
+                    (*change.topology.place_of(node), "volumes", name),
+                    NOTHING,
+                    f"is now selected by its slot on {node.name}; a ready volume keeps its disk and data, and a failed"
+                    f" one is created, which hides the files that pods wrote to {volume.mount_point}",
+                    "if `talos-stacks status` reports the volume as failed, copy those files first",
+                )
+
+
+def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
+    """Warn when a running node loses a volume that is still in `platform.volumes`, as after a change of `roles`."""
+    for name in change.topology.platform.common_volume_names():
+        losing = []
+        for old, node in change.existing_nodes:
+            document = left_out_volumes(change.topology, node).get(name)
+            if document is None or not (final := change.render(node)):
+                continue
+            impacts = find_lost_storage(ConfigPair(old.configuration, final.configuration))
+            if any(impact.location == document for impact in impacts):
+                losing.append(node.name)
+        if losing:
+            yield Finding.at(
+                ("platform", "volumes", name),
+                NOTHING,
+                f"is removed from {join_names(losing, limit=3)}; the disk keeps its data, but pods there that use"
+                f" /var/mnt/{name} no longer find it",
+                "to keep the volume, list the node's role in `roles`, and its disk in `disks`",
+            )
+
+
+def left_out_volumes(topology: Topology, node: Node) -> dict[str, ConfigPath]:
+    """Return the config document of each volume in `platform.volumes` that a node does not get, by name."""
+    platform = topology.platform
+    names = (name for name in platform.common_volume_names() if name not in platform.volumes_of(node))
+    return {name: ConfigPath(f"UserVolumeConfig/{name}") for name in names}

@@ -1,1 +1,0 @@
-"""The outputs that ``Cluster`` derives from its resources."""

@@ -1,0 +1,283 @@
+"""Migrate the previous state, so that an update changes only what it must.
+
+Reach the nodes through the stack's Talos endpoints or gateway port forwards. See ADR 47.
+
+Renew the client certificates in the state before they expire, without updating any resource. See ADR 36.
+
+Pulumi passes an ignored list to the provider as the state has it, and an empty item is no valid input.
+
+New nodes get none, because every resource makes a file or bucket backend write the whole state twice. A deletion would
+cost the same, show up in the preview, and fail for a protected component.
+
+An import leaves that protection, and so did the first update of earlier releases. Pulumi only lifts it from a resource
+that the program still registers, and a state migration may not change it. So the node leaves the cluster in this
+update, and its machine stays, unchanged and unprotected, until the next one.
+"""
+
+import base64
+import copy
+from collections.abc import Iterator
+from collections.abc import Mapping
+from collections.abc import Sequence
+from dataclasses import dataclass
+from dataclasses import field
+from dataclasses import replace
+from datetime import UTC
+from datetime import datetime
+from datetime import timedelta
+from ipaddress import IPv4Address
+from ipaddress import IPv6Address
+from ipaddress import ip_address
+from typing import Any
+import pulumi
+from talos_stacks.clients.talos import address_map
+from talos_stacks.clients.talos.kubernetes import with_server
+from talos_stacks.core import tokens
+from talos_stacks.core.tokens import BARE_METAL_NODE
+from talos_stacks.core.tokens import MACHINE_CONFIG
+from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN
+from talos_stacks.machineconfig.client_certificate import TALOS_ADMIN
+from talos_stacks.machineconfig.client_certificate import renew_if_due
+from talos_stacks.machinery import Bundle
+from talos_stacks.machinery import client_certificate
+from talos_stacks.machinery.clients import certificate_expiry
+from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.machinery.secrets import from_properties
+from talos_stacks.machinery.secrets import normalize_keys
+from talos_stacks.machinery.secrets import read_secrets_yaml
+from talos_stacks.machinery.secrets import to_properties
+from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.state import Resource
+from talos_stacks.state import StateIndex
+from talos_stacks.state import StateResource
+from talos_stacks.state import reveal
+from talos_stacks.topology import Node
+from talos_stacks.topology import Topology
+from talos_stacks.state.update_records import has_unfinished_update
+
+class AddressMapping:
+    """Sets up the address mapping of this process."""
+
+    def __init__(self, topology: Topology) -> None:
+        self._deployed: set[IPv4Address | IPv6Address] = set()
+        self.use(topology)
+
+    def use(self, topology: Topology) -> None:
+        """Map the nodes of this topology from now on."""
+        self._topology = topology
+        use_routes(topology, self._deployed)
+
+    def read(self, args: pulumi.StateMigrationArgs) -> None:
+        """Also map the nodes that are only in the state, for their removal. This state migration changes nothing."""
+        applies = (item for item in StateIndex(args.old_state) if item.type == tokens.CONFIGURATION_APPLY)
+        self._deployed = {ip_address(item.inputs["node"]) for item in applies}
+        self.use(self._topology)
+
+    def kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:
+        """Return the kubeconfig with a server URL that is reachable from this host."""
+        endpoint = self._topology.endpoint
+        if not address_map.lookup(endpoint.host, endpoint.port):
+            return kubeconfig
+        return kubeconfig.apply(lambda text: with_server(text, address_map.url(endpoint.host, endpoint.port)))
+
+
+_Pair = tuple[str, str]
+"""A certificate and its key, in PEM format."""
+_LEAST_VALIDITY = timedelta(days=31)
+"""The Talos provider fetches a kubeconfig again 30 days before it expires, so a renewal waits no longer."""
+
+
+class CertRenewal:
+    """A state migration of ``Cluster`` that replaces client certificates that expire soon.
+
+    Every resource that calls a node has the certificate among its inputs. Pulumi compares inputs with the state only
+    after migrations, so it finds no difference and touches no node. The certificate in the kubeconfig is renewed too,
+    before the Talos provider would fetch a new kubeconfig.
+    """
+
+    renewed: Sequence[str] = ()
+    """The new certificates, in base64."""
+
+    @property
+    def has_renewed(self) -> bool:
+        """Whether a certificate was renewed."""
+        return bool(self.renewed)
+
+    def migrate(self, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
+        """Return the state with renewed certificates, or None if no renewal is due."""
+        state = StateIndex(args.old_state)
+        replacements: dict[str, str] = {}
+        for old, ca, subject in _client_certificates(state):
+            try:
+                if _can_wait(old[0], state):
+                    continue
+                new = renew_if_due(old[0], *ca, subject=subject)
+            except ValueError:  # The resources that use the certificate report the problem.
+                continue
+            if new:
+                replacements |= dict(zip(old, new, strict=True))
+                self.renewed = [*self.renewed, encode_pem(new[0])]
+        if not replacements:
+            return None
+        replacements |= {encode_pem(before): encode_pem(after) for before, after in replacements.items()}
+        for outputs in _outputs(state, tokens.KUBECONFIG):
+            replacements[outputs["kubeconfigRaw"]] = _replace_substrings(outputs["kubeconfigRaw"], replacements)
+        return pulumi.StateMigrationResult(state.with_strings_replaced(replacements))
+
+
+def _can_wait(certificate: str, state: StateIndex) -> bool:
+    """An unfinished update may have left a resource to delete, and Pulumi then rejects any change by a migration."""
+    return has_unfinished_update(state) and certificate_expiry(certificate) > datetime.now(UTC) + _LEAST_VALIDITY
+
+
+def _client_certificates(state: StateIndex) -> Iterator[tuple[_Pair, _Pair, tuple[str, str]]]:
+    """Yield each client certificate in the state, with its CA and its subject."""
+    for secrets in _outputs(state, tokens.SECRETS):
+        cas = secrets["machineSecrets"]["certs"]
+        yield _client_pair(secrets["clientConfiguration"]), _ca_pair(cas["os"]), TALOS_ADMIN
+        for kubeconfig in _outputs(state, tokens.KUBECONFIG):
+            client = kubeconfig["kubernetesClientConfiguration"]
+            if client["caCertificate"] == cas["k8s"]["cert"]:  # Otherwise the nodes have a different CA by now.
+                yield _client_pair(client), _ca_pair(cas["k8s"]), KUBERNETES_ADMIN
+    for rotated in _outputs(state, tokens.ROTATED_SECRETS):
+        for kind, subject in (("talos", TALOS_ADMIN), ("kubernetes", KUBERNETES_ADMIN)):
+            if client := rotated.get(f"{kind}Client"):
+                ca = rotated[f"{kind}Pairs"][-1]
+                yield (client["crt"], client["key"]), (ca["crt"], ca["key"]), subject
+
+
+def _outputs(state: StateIndex, type_token: str) -> Iterator[Any]:
+    return (reveal(resource.outputs) for resource in state if resource.type == type_token and resource.outputs)
+
+
+def _client_pair(client: Mapping[str, str]) -> _Pair:
+    return _decode(client["clientCertificate"]), _decode(client["clientKey"])
+
+
+def _ca_pair(ca: Mapping[str, str]) -> _Pair:
+    return _decode(ca["cert"]), _decode(ca["key"])
+
+
+def _decode(text: str) -> str:
+    return base64.b64decode(text).decode()
+
+
+def _replace_substrings(text: str, replacements: Mapping[str, str]) -> str:
+    for old, new in replacements.items():
+        text = text.replace(old, new)
+    return text
+
+
+def has_disk_gaps(state: Sequence[Resource]) -> bool:
+    """Return whether the migration changes a state. Pulumi then rejects a saved plan, and options such as --replace."""
+    return remove_disk_gaps(pulumi.StateMigrationArgs("", [dict(resource) for resource in state])) is not None
+
+
+def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
+    """Migrate the VMs. The first item stays, so that a data disk never counts as the system disk."""
+    state = list(args.old_state)
+    has_changed = False
+    for index, resource in enumerate(state):
+        if resource["type"] != tokens.PROXMOX_VM:
+            continue
+        vm = copy.deepcopy(dict(resource))
+        decoded = StateResource.of(vm)  # It shares its lists with the copy.
+        for disks in (decoded.inputs.get("disks"), decoded.outputs.get("disks")):
+            if isinstance(disks, list):
+                disks[1:] = [disk for disk in disks[1:] if disk and disk.get("interface")]
+        if vm != resource:
+            state[index] = vm
+            has_changed = True
+    return pulumi.StateMigrationResult(state) if has_changed else None
+
+
+_FROM_KUBEADM = ("k8s", "k8s_aggregator", "k8s_service_account", "etcd", "bootstrap_token")
+
+
+def corrected_secrets(topology: Topology, source: SecretsSource | None, state: StateIndex) -> Bundle | None:
+    """Return the secrets that take the place of the stored ones, or None if those stay.
+
+    Secrets are imported only once. Without this, a stack that has stored another cluster's PKI could never migrate.
+    """
+    has_begun = state.recorded(tokens.CONFIGURATION_APPLY) or state.recorded(tokens.DEPARTURE)
+    properties = state.outputs(tokens.SECRETS).get("machineSecrets")
+    if not topology.migration or has_begun or not properties or source is None:
+        return None
+    given = source.bundle or (read_secrets_yaml(source.text) if source.text else None)
+    if given is None:
+        return None
+    stored = from_properties(properties)
+    if source.bundle and given.k8s.crt != stored.k8s.crt:
+        return given
+    # The Talos CA stays, because a killed update may have configured a node without recording that.
+    corrected = replace(stored, **{name: getattr(given, name) for name in _FROM_KUBEADM})
+    return None if corrected == stored else corrected
+
+
+@dataclass
+class SecretsCorrection:
+    """What `correct_secrets` has put into the state, for the checks that follow the migration."""
+
+    secrets: Bundle | None = field(default=None, repr=False)
+
+
+def correct_secrets(
+    topology: Topology,
+    source: SecretsSource | None,
+    args: pulumi.StateMigrationArgs,
+    correction: SecretsCorrection | None = None,
+) -> pulumi.StateMigrationResult | None:
+    """Return the state with the corrected secrets, or None if there are none. This is a migration of ``Cluster``."""
+    state = StateIndex(args.old_state)
+    corrected = corrected_secrets(topology, source, state)
+    if corrected is None:
+        return None
+    if correction:
+        correction.secrets = corrected
+    outputs = state.outputs(tokens.SECRETS)
+    replacements = dict(
+        _differences(normalize_keys(outputs["machineSecrets"]), normalize_keys(to_properties(corrected)))
+    )
+    if corrected.os != from_properties(outputs["machineSecrets"]).os:
+        old, new = outputs["clientConfiguration"], client_certificate(corrected.os)
+        replacements[old["clientCertificate"]] = encode_pem(new.crt)
+        replacements[old["clientKey"]] = encode_pem(new.key)
+    return pulumi.StateMigrationResult(state.with_strings_replaced(replacements))
+
+
+def _differences(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    for key in old.keys() & new.keys():
+        if isinstance(old[key], Mapping):
+            yield from _differences(old[key], new[key])
+        elif old[key] and old[key] != new[key]:
+            yield old[key], new[key]
+
+
+def retain_components(
+    state: Sequence[Resource], topology: Topology, *, cluster: pulumi.Resource, platform: pulumi.Resource
+) -> list[pulumi.Resource]:
+    """Register the components in the state again, unless their node has left the topology."""
+    index = StateIndex(state)
+    retained: list[pulumi.Resource] = []
+    for type_token, parent in ((BARE_METAL_NODE, platform), (MACHINE_CONFIG, cluster)):
+        names = index.recorded(type_token)
+        options = pulumi.ResourceOptions(parent=parent)
+        retained += (
+            pulumi.ComponentResource(type_token, node.name, None, options)
+            for node in topology.nodes
+            if node.name in names
+        )
+    return retained
+
+
+def protected_retiring_nodes(topology: Topology, resources: Sequence[Resource]) -> list[Node]:
+    """Return the retiring nodes that have a protected resource on the platform."""
+    protected = [resource for resource in StateIndex(resources) if resource.is_protected]
+    return [node for node in topology.retiring if any(resource.is_part_of_node(node.name) for resource in protected)]
+
+
+def keep_unchanged(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult:
+    """Ignore all changes to a resource. They would bypass the health gates."""
+    options = pulumi.ResourceOptions(ignore_changes=["*"] if isinstance(args.resource, pulumi.CustomResource) else [])
+    return pulumi.ResourceTransformationResult(args.props, pulumi.ResourceOptions.merge(args.opts, options))
