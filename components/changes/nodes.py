@@ -1,13 +1,11 @@
 """Rules for nodes that are removed, renamed, held or given another role, and for scheduling on control planes."""
 
-from collections.abc import Collection
-from collections.abc import Iterator
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+
 import pulumi
-from talos_stacks.findings import NOTHING
-from talos_stacks.findings import Finding
-from talos_stacks.findings import join_names
+
+from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.lifecycle.health.quorum import majority
 from talos_stacks.machineconfig.checks.waivers import WORKER_RENAME
 from talos_stacks.machineconfig.firewall import RULE_KIND
@@ -18,14 +16,12 @@ from talos_stacks.platforms.bare_metal.servers import describe_boot
 from talos_stacks.state import host_outage
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.state.properties import KINDS
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from ..runtime.messages import PlanNote
-from ..runtime.messages import name_list
-from ..runtime.messages import node_list
+from talos_stacks.state.update_records import ChangeRecord
+from talos_stacks.topology import Node, Topology
+
+from ..runtime.messages import PlanNote, name_list, node_list
 from .change import StackChange
 from .secrets import rejects_new_tokens
-from talos_stacks.state.update_records import ChangeRecord
 
 _IF_DEAD = "a dead machine is removed through the other nodes, without a drain or a reset"
 

@@ -6,36 +6,26 @@ Talos derives both from the cluster endpoint. An API server rejects a token unle
 one of its audiences, and a kubelet renews a pod's token only as it nears its expiry.
 """
 
-from collections.abc import Iterator
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
-from talos_stacks.findings import NOTHING
-from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.waivers import ENCRYPTION_PROVIDER
-from talos_stacks.machinery.encryption import ENCRYPTION_KIND
-from talos_stacks.machinery.encryption import IDENTITY
-from talos_stacks.machinery.encryption import listed_resources
-from talos_stacks.machinery.encryption import provider_names
-from talos_stacks.machinery.fields import SECRETBOX_KEY
-from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
-from talos_stacks.machinery.releases.versions import parse_tag
-from talos_stacks.state.update_records import ChangeRecord
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from ..runtime.messages import node_list
-from .change import StackChange
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
-from talos_stacks.findings import Location
-from talos_stacks.findings import merge_by_node
-from talos_stacks.findings import plural
-from talos_stacks.machineconfig.checks.waivers import TOKEN_ISSUER
+
+from talos_stacks.findings import NOTHING, Finding, Location, merge_by_node, plural
+from talos_stacks.machineconfig.checks.waivers import ENCRYPTION_PROVIDER, TOKEN_ISSUER
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, listed_resources, provider_names
+from talos_stacks.machinery.fields import SECRETBOX_KEY
+from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.machinery.values import get
 from talos_stacks.state.properties import KINDS
+from talos_stacks.state.update_records import ChangeRecord
+from talos_stacks.topology import Node, Topology
+
+from ..runtime.messages import node_list
+from .change import StackChange
 
 _CA_STEPS = "all nodes trust the new CA, then switch to it, then drop the old one"
 _STEPS = {

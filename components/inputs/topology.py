@@ -2,42 +2,25 @@
 
 import inspect
 import json
-from collections.abc import Hashable
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import fields
-from dataclasses import is_dataclass
+from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import dataclass, field, fields, is_dataclass
 from functools import cache
-from ipaddress import IPv4Address
-from ipaddress import IPv4Network
-from ipaddress import IPv6Address
-from ipaddress import IPv6Network
-from typing import Any
-from typing import cast
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from typing import Any, cast
+
 import pulumi
-from talos_stacks.core.trees import map_strings
-from talos_stacks.core.trees import put
-from talos_stacks.core.trees import walk
-from talos_stacks.findings import NOTHING
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Path
-from talos_stacks.findings import format_path
-from talos_stacks.topology import Topology
-from talos_stacks.topology import TopologyError
-from talos_stacks.topology import load
+
+from talos_stacks.core.trees import map_strings, put, walk
+from talos_stacks.findings import NOTHING, Finding, Path, format_path
+from talos_stacks.state.own_program import TOPOLOGY
+from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
 from talos_stacks.topology.loader import output_kinds
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.unknown_values import UnknownValues
-from .plan import RenderedStack
-from .plan import default_config
-from .plan import read_config_object
-from .plan import validation_error
-from .plan import with_shared_settings
+
+from .plan import RenderedStack, default_config, read_config_object, validation_error, with_shared_settings
 from .substitutes import Substitutes
-from talos_stacks.state.own_program import TOPOLOGY
 
 MANUAL = "docs/reference/library.md#outputs"
 

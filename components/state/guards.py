@@ -41,7 +41,6 @@ from talos_stacks.engine.credential_copies import with_inputs
 from talos_stacks.engine.stack_errors import MANUAL
 from talos_stacks.engine.stack_errors import REPLACE_HINT
 
-
 def reject_used_plan(state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""
     if file := _plan_file():

@@ -16,45 +16,28 @@ update, and its machine stays, unchanged and unprotected, until the next one.
 
 import base64
 import copy
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import field
-from dataclasses import replace
-from datetime import UTC
-from datetime import datetime
-from datetime import timedelta
-from ipaddress import IPv4Address
-from ipaddress import IPv6Address
-from ipaddress import ip_address
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
+
 import pulumi
+
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.core import tokens
-from talos_stacks.core.tokens import BARE_METAL_NODE
-from talos_stacks.core.tokens import MACHINE_CONFIG
+from talos_stacks.core.tokens import BARE_METAL_NODE, MACHINE_CONFIG
 from talos_stacks.lifecycle.node.routes import use_routes
-from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN
-from talos_stacks.machineconfig.client_certificate import TALOS_ADMIN
-from talos_stacks.machineconfig.client_certificate import renew_if_due
-from talos_stacks.machinery import Bundle
-from talos_stacks.machinery import client_certificate
+from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN, TALOS_ADMIN, renew_if_due
+from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.clients import certificate_expiry
-from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.machinery.secrets import from_properties
-from talos_stacks.machinery.secrets import normalize_keys
-from talos_stacks.machinery.secrets import read_secrets_yaml
-from talos_stacks.machinery.secrets import to_properties
+from talos_stacks.machinery.secrets import encode_pem, from_properties, normalize_keys, read_secrets_yaml, to_properties
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state import reveal
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.state.update_records import has_unfinished_update
+from talos_stacks.topology import Node, Topology
+
 
 class AddressMapping:
     """Sets up the address mapping of this process."""

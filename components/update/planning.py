@@ -1,37 +1,30 @@
 """Turn a cluster's arguments into its plan. Outputs and the program's own machines need the state for that."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import Any
+
 import pulumi
+
+from talos_stacks.engine.invocation import option_values
+from talos_stacks.findings import format_path
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import stored_topology
-from ..inputs.plan import RenderedStack
-from ..inputs.plan import prepare
-from ..inputs.plan import read_secrets_source
+from talos_stacks.state.report import ProgramReport, send
+from talos_stacks.topology.unknown_values import OutputKind, UnknownValues
+
+from ..cluster_args import ClusterArgs
+from ..inputs.plan import RenderedStack, prepare, read_secrets_source
 from ..inputs.project_folder import use_project_folder
 from ..inputs.substitutes import deployed_settings
-from ..runtime.registry import current_program
-from .own_parts import with_own_parts
-from .state_loader import StateLoader
-from collections.abc import Sequence
-from talos_stacks.engine.invocation import option_values
-from talos_stacks.findings import format_path
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report import send
-from talos_stacks.topology.unknown_values import OutputKind
-from talos_stacks.topology.unknown_values import UnknownValues
-from ..cluster_args import ClusterArgs
-from ..inputs.topology import load_settings
-from ..inputs.topology import read_given
+from ..inputs.topology import load_settings, read_given
 from ..runtime.messages import name_list
-from ..runtime.sdk import require_pulumi_version
-from ..runtime.sdk import resolve_depends_on
-from .own_parts import MachineSteps
-from .own_parts import check_machines
-from .own_parts import with_departed
+from ..runtime.registry import current_program
+from ..runtime.sdk import require_pulumi_version, resolve_depends_on
+from .own_parts import MachineSteps, check_machines, with_departed, with_own_parts
+from .state_loader import StateLoader
 
 _ADDRESS_CHECKS = ("networks and duplicate addresses", "address changes", "routes")
 _CHECKS = {

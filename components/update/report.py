@@ -3,36 +3,32 @@
 import hashlib
 import hmac
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
+
 import pulumi
+
 from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
-from talos_stacks.machinery import Bundle
+from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
+from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
+from talos_stacks.machinery import Bundle, ConfigError
 from talos_stacks.project.program import is_standard_program
 from talos_stacks.project.release import installed_release
+from talos_stacks.state.differences import Differences
 from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.proxmox import recorded_uuid
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report import send
+from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.state.update_records import FINISHED
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
+
+from ..inputs.topology import topology_output
 from ..runtime.registry import current_program
 from .checks import CheckedChange
-from collections.abc import Sequence
-from talos_stacks.lifecycle.updates.differences import DesiredConfigs
-from talos_stacks.lifecycle.updates.differences import find_differences
-from talos_stacks.lifecycle.updates.differences import unconfigured_members
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.lifecycle.updates.pending import compare_nodes
-from talos_stacks.machinery import ConfigError
-from talos_stacks.state.report import is_report_requested
-from ..inputs.topology import topology_output
-from .shared import SharedResources
-from .shared import config_of
-from talos_stacks.state.differences import Differences
+from .shared import SharedResources, config_of
+
 
 def report_differences(change: CheckedChange, shared: SharedResources) -> None:
     """Report the differences once the configs are generated. The command can read only a stack file's topology."""

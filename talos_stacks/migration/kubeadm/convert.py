@@ -24,7 +24,7 @@ from talos_stacks.migration.kubeadm.kube_vip import convert_kube_vip
 from talos_stacks.migration.kubeadm.kubelet import convert_kubelet, convert_pod_defaults
 from talos_stacks.migration.kubeadm.nodes import convert_nodes, kubeadm_node_objects, labels_of, server_of
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.settings import convert_running_settings
+from talos_stacks.migration.kubeadm.preflight.control_plane import convert_running_settings
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_file
 from talos_stacks.topology import Node

@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE, token_fields
+from talos_stacks.migration.kubeadm.preflight.machines import GROUPS, TYPE, token_fields
 
 _SYSTEM, _PUBLIC = "/api/v1/namespaces/kube-system", "/api/v1/namespaces/kube-public"
 _RBAC = "/apis/rbac.authorization.k8s.io/v1"

@@ -59,10 +59,10 @@ def describe_differences(topology: Topology, folder: Path) -> str:
         return ""
     if topology.kubeadm.configuration is None:
         return f"only `up` can check kubeadm's settings; to preview them, {_SAVE_HINT} and set `kubeadm.configuration`"
-    from talos_stacks.migration.kubeadm.preflight import settings
+    from talos_stacks.migration.kubeadm.preflight import control_plane
 
     cluster = _load_cluster(topology, folder, topology.kubeadm.configuration)
-    lines = (f"  {line}" for line in settings.convert_settings(cluster).changed)
+    lines = (f"  {line}" for line in control_plane.convert_settings(cluster).changed)
     return "\n".join(["with the patches from `talos-stacks kubeadm transcribe`, this will differ on Talos:", *lines])
 
 
@@ -71,14 +71,14 @@ def missing_argument_warnings(stack_plan: plan.Plan, folder: Path) -> Iterator[F
     topology, node = stack_plan.topology, stack_plan.topology.controlplanes[0]
     if topology.kubeadm is None or topology.kubeadm.configuration is None or node.name not in stack_plan.patches:
         return
-    from talos_stacks.migration.kubeadm.preflight import settings
+    from talos_stacks.migration.kubeadm.preflight import control_plane
 
     source, final = (
         topology.kubeadm.configuration,
         configuration.build_final_config(topology, node, stack_plan.patches[node.name]),
     )
     try:
-        needed = [*settings.required_arguments(_load_cluster(topology, folder, source))]
+        needed = [*control_plane.required_arguments(_load_cluster(topology, folder, source))]
     except FindingsError:  # already reported by preflight_errors
         return
     for section, name in needed:

@@ -16,7 +16,8 @@ from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.workload.spec import SKIP
-from talos_stacks.migration.kubeadm.preflight import LISTS, token
+from talos_stacks.migration.kubeadm.preflight import LISTS
+from talos_stacks.migration.kubeadm.preflight import machines as token
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.memory_cluster.errors import HttpError

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE
+from talos_stacks.migration.kubeadm.preflight.machines import GROUPS, TYPE
 from tests.migration.kubeadm.clusters import configuration
 
 ID = "8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c"

@@ -28,7 +28,7 @@ from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, provide
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.pem import convert_key, read_key
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
-from talos_stacks.migration.kubeadm.preflight.token import TYPE
+from talos_stacks.migration.kubeadm.preflight.machines import TYPE
 
 _KEYS: Mapping[str, str] = {
     "k8s": "the Kubernetes CA key",

@@ -9,21 +9,7 @@ from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.addons import LONGHORN_GUIDE, longhorn_managers, missing_for_longhorn
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight import (
-    addons,
-    api_server,
-    calico,
-    cilium,
-    cloud,
-    etcd,
-    host_paths,
-    kube_vip,
-    local_api,
-    machines,
-    settings,
-    token,
-    workload_ports,
-)
+from talos_stacks.migration.kubeadm.preflight import api_address, cni, control_plane, machines, workloads
 from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import Report, apply_waivers, warning
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
@@ -71,48 +57,54 @@ CHECKS: Mapping[str, Check] = {
     "nodes": Check(machines.check_nodes, "all Nodes of the cluster are known and reachable"),
     "cluster-api": Check(machines.check_cluster_api, "Cluster API does not manage the machines"),
     "settings": Check(
-        settings.check_supported, "Talos supports the settings in the ClusterConfiguration and static pods"
+        control_plane.check_supported, "Talos supports the settings in the ClusterConfiguration and static pods"
     ),
     "networks": Check(
-        settings.check_networks, "the stack has the cluster's endpoint and networks (preview and `up` only)"
+        control_plane.check_networks, "the stack has the cluster's endpoint and networks (preview and `up` only)"
     ),
     "kubernetes-version": Check(
-        settings.check_version, "the stack has the running minor version (preview and `up` only)"
+        control_plane.check_version, "the stack has the running minor version (preview and `up` only)"
     ),
-    "etcd-stacked": Check(etcd.check_stacked, "etcd runs on the control plane nodes, at the API servers' addresses"),
-    "etcd-version": Check(etcd.check_versions, "Talos's etcd has the running minor version or the next one"),
-    "etcd-v2-data": Check(etcd.check_v2_data, "etcd 3.5 has no custom data in its v2 store"),
-    "api-certificate": Check(api_server.check_certificates, "API server certificates include 127.0.0.1 and localhost"),
+    "etcd-stacked": Check(
+        control_plane.check_stacked, "etcd runs on the control plane nodes, at the API servers' addresses"
+    ),
+    "etcd-version": Check(control_plane.check_versions, "Talos's etcd has the running minor version or the next one"),
+    "etcd-v2-data": Check(control_plane.check_v2_data, "etcd 3.5 has no custom data in its v2 store"),
+    "api-certificate": Check(
+        control_plane.check_certificates, "API server certificates include 127.0.0.1 and localhost"
+    ),
     "encryption-keys": Check(
-        api_server.check_encryption_keys, "Talos supports the provider and key that encrypt Secrets"
+        control_plane.check_encryption_keys, "Talos supports the provider and key that encrypt Secrets"
     ),
-    "bootstrap-token": Check(token.check_tokens, "an unexpired bootstrap token lets kubeadm and Talos nodes join"),
-    "endpoint-health": Check(addons.check_endpoint_health, "load balancers do not check API servers anonymously"),
-    "local-api-address": Check(local_api.check_addresses, "no workload reaches the API through a proxy on its node"),
-    "local-api-proxy": Check(local_api.check_proxies, "kubelets behind a local proxy keep an API server"),
+    "bootstrap-token": Check(machines.check_tokens, "an unexpired bootstrap token lets kubeadm and Talos nodes join"),
+    "endpoint-health": Check(workloads.check_endpoint_health, "load balancers do not check API servers anonymously"),
+    "local-api-address": Check(
+        api_address.check_loopback_addresses, "no workload reaches the API through a proxy on its node"
+    ),
+    "local-api-proxy": Check(api_address.check_proxies, "kubelets behind a local proxy keep an API server"),
     "kube-vip": Check(
-        kube_vip.check_addresses,
+        api_address.check_kube_vip_addresses,
         "each address of kube-vip has one owner during and after the migration, and no node uses it as its own",
     ),
-    "anonymous-probe": Check(addons.check_probes, "API server health probes are authenticated"),
-    "host-path": Check(host_paths.check_host_paths, "workloads mount only host paths that exist on Talos"),
-    "disruption-budget": Check(addons.check_budgets, "PodDisruptionBudgets allow an eviction"),
-    "local-volume": Check(host_paths.check_local_volumes, "no volume has its data on the disk of a kubeadm machine"),
-    "cilium-restarts": Check(cilium.check_restarts, "a Helm upgrade does not restart Cilium agents on kubeadm nodes"),
-    "cilium-endpoint": Check(cilium.check_endpoint, "Cilium agents use an API endpoint that kubeadm nodes can reach"),
-    "cilium-cgroup": Check(cilium.check_cgroups, "Cilium agents do not mount cgroups themselves"),
-    "cilium-capabilities": Check(
-        cilium.check_capabilities, "Cilium agents request only capabilities that Talos allows"
-    ),
-    "cilium-envoy": Check(cilium.check_envoy, "a Helm upgrade does not restart Cilium's Envoy on kubeadm nodes"),
+    "anonymous-probe": Check(workloads.check_probes, "API server health probes are authenticated"),
+    "host-path": Check(workloads.check_host_paths, "workloads mount only host paths that exist on Talos"),
+    "disruption-budget": Check(workloads.check_budgets, "PodDisruptionBudgets allow an eviction"),
+    "local-volume": Check(workloads.check_local_volumes, "no volume has its data on the disk of a kubeadm machine"),
+    "cilium-restarts": Check(cni.check_restarts, "a Helm upgrade does not restart Cilium agents on kubeadm nodes"),
+    "cilium-endpoint": Check(cni.check_endpoint, "Cilium agents use an API endpoint that kubeadm nodes can reach"),
+    "cilium-cgroup": Check(cni.check_cgroups, "Cilium agents do not mount cgroups themselves"),
+    "cilium-capabilities": Check(cni.check_capabilities, "Cilium agents request only capabilities that Talos allows"),
+    "cilium-envoy": Check(cni.check_envoy, "a Helm upgrade does not restart Cilium's Envoy on kubeadm nodes"),
     "cilium-traffic": Check(
-        cilium.check_traffic, "Talos nodes accept the traffic that Cilium's settings need (`up` only)"
+        cni.check_traffic, "Talos nodes accept the traffic that Cilium's settings need (`up` only)"
     ),
-    "cni-ports": Check(calico.check_ports, "Talos nodes accept Calico's node-to-node traffic"),
-    "service-ports": Check(workload_ports.check_services, "Talos workers accept traffic to the Services' NodePorts"),
-    "host-ports": Check(workload_ports.check_host_ports, "Talos workers accept traffic to host ports (`up` only)"),
-    "cloud-provider": Check(cloud.check_provider, "Nodes are named after their servers and initialized by the cloud"),
-    "cinder-driver": Check(cloud.check_cinder, "the Cinder CSI driver can find each Node's server"),
+    "cni-ports": Check(cni.check_ports, "Talos nodes accept Calico's node-to-node traffic"),
+    "service-ports": Check(cni.check_services, "Talos workers accept traffic to the Services' NodePorts"),
+    "host-ports": Check(cni.check_host_ports, "Talos workers accept traffic to host ports (`up` only)"),
+    "cloud-provider": Check(
+        workloads.check_provider, "Nodes are named after their servers and initialized by the cloud"
+    ),
+    "cinder-driver": Check(workloads.check_cinder, "the Cinder CSI driver can find each Node's server"),
     "longhorn": Check(check_longhorn, "the Talos nodes have what Longhorn needs"),
     "proxmox-zone": Check(
         check_proxmox_zones, "each node's zone label names its host, for the Proxmox CSI driver (`up` only)"

@@ -8,9 +8,9 @@ from urllib.parse import urlsplit
 from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
 from talos_stacks.migration.kubeadm.cluster import convert_endpoint
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
-from talos_stacks.migration.kubeadm.preflight.cilium import ENVOY, agents
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE
+from talos_stacks.migration.kubeadm.preflight.cni import ENVOY, agents
+from talos_stacks.migration.kubeadm.preflight.machines import GROUPS, TYPE
 from talos_stacks.migration.yaml_writer import Commented, block, comment
 
 TOKEN_FILE = "bootstrap-token.yaml"  # noqa: S105 - a file name
