@@ -13,11 +13,17 @@ from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, RECOVERED_SE
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 from .images import BootImages
-from .inputs.plan import default_config, prepare, read_config_object, validation_error, with_shared_settings
+from .inputs.plan import (
+    RenderedStack,
+    default_config,
+    prepare,
+    read_config_object,
+    validation_error,
+    with_shared_settings,
+)
 from .inputs.project_folder import use_project_folder
 from .inputs.topology import TopologyInput, load_topology, read_given, resolve_output
 from .machine_secrets import MachineSecrets
-from .plan import RenderedStack
 from .runtime.messages import address_messages
 from .runtime.sdk import require_pulumi_version
 

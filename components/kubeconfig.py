@@ -7,22 +7,22 @@ transform that adds one would come too late for this update, and would change th
 
 import shlex
 from collections.abc import Mapping
+
 import pulumi
+
 from talos_stacks.clients.talos.kubernetes import server_and_ca
 from talos_stacks.core import tokens
-from talos_stacks.engine.invocation import is_targeted
-from talos_stacks.engine.invocation import replace_targets
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state.resource import decode_resources
+from talos_stacks.engine.invocation import is_targeted, replace_targets
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.clients import kubeconfig_for
-from talos_stacks.topology import Oidc
-from talos_stacks.topology import Topology
+from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.resource import decode_resources
+from talos_stacks.topology import Oidc, Topology
 from talos_stacks.topology.port_forwards import permanent_forward
+
 from .runtime.sdk import read_resource_outputs
-from .runtime.unknown import NewCredentials
-from .runtime.unknown import hide_substitutes
+from .runtime.unknown import NewCredentials, hide_substitutes
+
 
 def public_kubeconfig(
     topology: Topology, bundle: pulumi.Output[Bundle], user: str = "user", login: Mapping[str, object] | None = None

@@ -1,25 +1,27 @@
 """The Platform component, which provides the machines of a cluster."""
 
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+
 import pulumi
+
 from .images import BootImages
 from .machine_secrets import MachineSecrets
 from .nodes.guards import ErasureGuard
-from .update.machines import create_machines
-from .update.machines import move_nodes
+from .runtime.sdk import run_blocking, stand_for
+from .update.machines import create_machines, move_nodes
 from .update.own_parts import check_own_parts
-from .update.shared import begin_update
-from .update.shared import check_platform
-from .update.shared import machine_configs
-from .update.shared import machine_guards
-from .update.shared import platform_args
-from .update.shared import with_rotations
-from .runtime.sdk import run_blocking
-from .runtime.sdk import stand_for
-from .update.shared import update_for
+from .update.shared import (
+    begin_update,
+    check_platform,
+    machine_configs,
+    machine_guards,
+    platform_args,
+    update_for,
+    with_rotations,
+)
+
 
 @dataclass(frozen=True)
 class PlatformArgs:

@@ -8,58 +8,45 @@ import json
 import runpy
 import sys
 import warnings
-from collections.abc import Callable
-from collections.abc import Iterator
-from collections.abc import Mapping
-from contextlib import chdir
-from contextlib import contextmanager
-from dataclasses import dataclass
-from dataclasses import field
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import chdir, contextmanager
+from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
-from unittest.mock import Mock
-from unittest.mock import patch
+from unittest.mock import AsyncMock, Mock, patch
+
 import pulumi
-from pulumi.runtime import MockCallArgs
-from pulumi.runtime import MockResourceArgs
-from pulumi.runtime import Mocks
-from pulumi.runtime import mocks
-from pulumi.runtime import rpc
-from pulumi.runtime import settings
+from pulumi.runtime import MockCallArgs, MockResourceArgs, Mocks, mocks, rpc, settings
 from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_in_stack
+
+from talos_stacks.clients import scaleway
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.lifecycle.rotation.generate import generate_secrets as generate_rotated_secrets
-from talos_stacks.machinery import Bundle
-from talos_stacks.machinery import client_certificate
-from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project import PROJECT
 from talos_stacks.state import urn_type
-from talos_stacks.topology import Topology
-from talos_stacks.topology import stackfile
-from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
-from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
+from talos_stacks.topology import Topology, stackfile
+from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
+
 from . import machine_secrets
 from . import program as standard_program
 from .changes import network
-from .inputs import pki
-from .inputs import plan
+from .inputs import pki, plan
 from .nodes.proxmox import queries as proxmox_queries
 from .relay.bootstrap import Recovery
 from .runtime import unknown
-from .runtime.registry import FoundationNetwork
-from .runtime.registry import current_program
+from .runtime.registry import FoundationNetwork, current_program
 from .update import new_cluster
-from talos_stacks.clients import scaleway
+
 
 class Monitor(mocks.MockMonitor):
     """Accepts state migrations, and keeps the stack's outputs. Without a state, no migration runs."""

@@ -5,52 +5,35 @@ be able to take both steps. The cluster's version is the lowest one among its me
 """
 
 from collections import defaultdict
-from collections.abc import Iterator
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
-from talos_stacks.findings import NOTHING
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Path
-from talos_stacks.findings import join_names
-from talos_stacks.findings import merge_by_node
-from talos_stacks.findings import plural
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from talos_stacks.clients.talos.machine_config import CONTROL_PLANE, KUBELET, Argument, arguments
+from talos_stacks.findings import NOTHING, Finding, Path, join_names, merge_by_node, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.machineconfig import NodeFacts
-from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig import NodeFacts, Plan
 from talos_stacks.machineconfig.checks.arguments import missing_etcd_flags
 from talos_stacks.machineconfig.checks.waivers import ETCD_UPGRADE
+from talos_stacks.machineconfig.config_images import ConfigImages, kubernetes_images
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.schematic import FactoryInstaller
-from talos_stacks.machineconfig.schematic import Schematic
+from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.arguments import managed_arguments
-from talos_stacks.machinery.component_arguments import removed_in
-from talos_stacks.machinery.component_arguments import settings_of
-from talos_stacks.machinery.component_arguments import table_of
+from talos_stacks.machinery.component_arguments import removed_in, settings_of, table_of
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.machinery.releases.compatibility import ETCD
-from talos_stacks.machinery.releases.compatibility import ETCD_UPGRADE_FROM
-from talos_stacks.machinery.releases.compatibility import etcd_join_error
-from talos_stacks.machinery.releases.compatibility import is_kubernetes_step
-from talos_stacks.machinery.releases.compatibility import upgrade_path_error
-from talos_stacks.machinery.releases.versions import Contract
-from talos_stacks.machinery.releases.versions import Version
-from talos_stacks.machinery.releases.versions import image_version
-from talos_stacks.machinery.releases.versions import parse_tag
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.machinery.releases.compatibility import (
+    ETCD,
+    ETCD_UPGRADE_FROM,
+    etcd_join_error,
+    is_kubernetes_step,
+    upgrade_path_error,
+)
+from talos_stacks.machinery.releases.versions import Contract, Version, image_version, parse_tag
+from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.images import USUAL_FORMATS
-from ..runtime.messages import PlanNote
-from ..runtime.messages import node_list
+
+from ..runtime.messages import PlanNote, node_list
 from .change import StackChange
-from talos_stacks.machineconfig.config_images import ConfigImages
-from talos_stacks.machineconfig.config_images import kubernetes_images
-from talos_stacks.clients.talos.machine_config import CONTROL_PLANE
-from talos_stacks.clients.talos.machine_config import KUBELET
-from talos_stacks.clients.talos.machine_config import Argument
-from talos_stacks.clients.talos.machine_config import arguments
 
 _PATH = ("versions", "kubernetes")
 

@@ -1,28 +1,26 @@
 """List the operations of an update, those that cannot be undone, and those that ignore its time limit."""
 
-from collections.abc import Collection
-from collections.abc import Iterator
-from collections.abc import Sequence
-from dataclasses import dataclass
-from talos_stacks.core import tokens
-from talos_stacks.engine.invocation import is_replacement_requested
-from talos_stacks.engine.invocation import replace_targets
-from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
-from talos_stacks.state import StateIndex
-from talos_stacks.state.properties import KINDS
-from talos_stacks.topology.platforms import PLATFORMS
-from .change import StackChange
 import os
 import time
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+
 import pulumi
-from talos_stacks.engine.invocation import invocations
-from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER
-from talos_stacks.lifecycle.rollout.deadline import Deadline
+
+from talos_stacks.core import tokens
+from talos_stacks.engine.invocation import invocations, is_replacement_requested, replace_targets
+from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
+from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
 from talos_stacks.machinery.encryption import provider_names
 from talos_stacks.machinery.releases.versions import ImageRef
+from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import AppliedConfig
+from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Node
+from talos_stacks.topology.platforms import PLATFORMS
+
 from ..runtime.registry import current_program
+from .change import StackChange
 from .talos_version import untested_upgrades
 
 MIGRATION = "migration"

@@ -1,15 +1,11 @@
 """Rules for a change of the Talos version, the schematic or the contract, and for what a new minor version changes."""
 
 from collections import defaultdict
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Path
-from talos_stacks.findings import format_path
-from talos_stacks.findings import merge_by_node
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from talos_stacks.clients.talos.machine_config import tag
+from talos_stacks.findings import Finding, Path, format_path, merge_by_node
 from talos_stacks.lifecycle.rollout.changes import TalosUpgrade
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.updates.pending import ContractChange
@@ -17,38 +13,29 @@ from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.boot_image import check_firmware
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.waivers import is_waived
-from talos_stacks.machineconfig.contracts.meaning import format_for
-from talos_stacks.machineconfig.contracts.meaning import format_of
+from talos_stacks.machineconfig.contracts.meaning import format_for, format_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.paths import values_by_title
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.schematic import FactoryInstaller
-from talos_stacks.machineconfig.version_changes.table import INSECURE_MOUNT
-from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES
-from talos_stacks.machineconfig.version_changes.table import VersionChange
+from talos_stacks.machineconfig.version_changes.table import INSECURE_MOUNT, VERSION_CHANGES, VersionChange
 from talos_stacks.machinery.documents import Document
-from talos_stacks.machinery.releases.compatibility import KUBERNETES_RANGES
-from talos_stacks.machinery.releases.compatibility import NEXT_KUBERNETES
-from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
-from talos_stacks.machinery.releases.compatibility import upgrade_path_error
-from talos_stacks.machinery.releases.versions import Contract
-from talos_stacks.machinery.releases.versions import Version
-from talos_stacks.machinery.releases.versions import image_version
-from talos_stacks.machinery.releases.versions import parse_tag
-from talos_stacks.state.deployed import AppliedConfig
-from talos_stacks.state.deployed import InstalledTalos
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.machinery.releases.compatibility import (
+    KUBERNETES_RANGES,
+    NEXT_KUBERNETES,
+    NEXT_TALOS,
+    upgrade_path_error,
+)
+from talos_stacks.machinery.releases.versions import Contract, Version, image_version, parse_tag
+from talos_stacks.state.deployed import AppliedConfig, InstalledTalos
+from talos_stacks.state.kept_settings import is_upgraded_to, waivable_finding
+from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.contract_raise import proven_since
-from ..runtime.messages import PlanNote
-from ..runtime.messages import api_outage_suffix
-from ..runtime.messages import name_list
-from ..runtime.messages import node_list
+
+from ..runtime.messages import PlanNote, api_outage_suffix, name_list, node_list
 from .change import StackChange
-from talos_stacks.state.kept_settings import is_upgraded_to
-from talos_stacks.state.kept_settings import waivable_finding
-from talos_stacks.clients.talos.machine_config import tag
+
 
 def untested_upgrades(change: StackChange) -> dict[Path, Version]:
     """Return the untested minor versions that this update brings to existing nodes, by stack file path."""

@@ -6,34 +6,30 @@ terraform-provider-scaleway.
 """
 
 import shlex
-from collections.abc import Iterator
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+
 import pulumi
+
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
-from talos_stacks.findings import NOTHING
-from talos_stacks.findings import Finding
-from talos_stacks.findings import Path
-from talos_stacks.platforms.scaleway.network_users import count_addresses
-from talos_stacks.platforms.scaleway.network_users import describe_users
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state.erasures import describe_foundation_data
-from talos_stacks.state.erasures import describe_unconfirmed
-from talos_stacks.state.erasures import has_storage
-from talos_stacks.state.erasures import is_foundation_data
-from talos_stacks.state.erasures import may_erase
-from talos_stacks.state.erasures import storage_key
-from talos_stacks.topology.platforms.scaleway.foundation import Foundation
-from talos_stacks.topology.platforms.scaleway.foundation import Part
-from talos_stacks.topology.platforms.scaleway.foundation import bucket_name
-from talos_stacks.topology.platforms.scaleway.foundation import registry_name
+from talos_stacks.engine.invocation import is_replacement_requested, replace_targets
+from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.platforms.scaleway.network_users import count_addresses, describe_users
+from talos_stacks.state import Resource, StateIndex, StateResource
+from talos_stacks.state.erasures import (
+    describe_foundation_data,
+    describe_unconfirmed,
+    has_storage,
+    is_foundation_data,
+    may_erase,
+    storage_key,
+)
+from talos_stacks.topology.platforms.scaleway.foundation import Foundation, Part, bucket_name, registry_name
+
 from ..nodes.scaleway.provider import SECRET_KEY
 from ..state.guards import is_allowed_by_plan
-from talos_stacks.engine.invocation import is_replacement_requested
-from talos_stacks.engine.invocation import replace_targets
+
 
 @dataclass(frozen=True)
 class Cause:

@@ -1,19 +1,16 @@
 """The resources for the whole cluster: the Kubernetes upgrade, and the objects that are written through its API."""
 
 import json
-from collections.abc import Collection
-from collections.abc import Iterable
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
+
 import pulumi
+
+from talos_stacks.clients.talos.machine_config import declared, digest, parse_objects, settings_digest
 from talos_stacks.core import tokens
-from talos_stacks.core.secrets.formats import has_secret_kind
-from talos_stacks.core.secrets.formats import is_clearly_public
-from talos_stacks.core.secrets.formats import manifest_may_have_secret
+from talos_stacks.core.secrets.formats import has_secret_kind, is_clearly_public, manifest_may_have_secret
 from talos_stacks.lifecycle.inputs import REPEAT
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests import spec
 from talos_stacks.lifecycle.manifests.spec import Secrets
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -21,25 +18,20 @@ from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess as TalosAccessInputs
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.kubernetes_secrets import is_public_manifest
-from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
+from talos_stacks.machineconfig.config_images import kubernetes_images
+from talos_stacks.machineconfig.kubernetes_secrets import is_public_manifest, secret_objects
 from talos_stacks.machineconfig.layers import MANIFESTS
-from talos_stacks.machineconfig.manifests import SECRETS_SUFFIX
-from talos_stacks.machineconfig.manifests import identity_of
+from talos_stacks.machineconfig.manifests import SECRETS_SUFFIX, identity_of
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import talosctl_endpoints
-from ..nodes.base import ProvisionedNode
-from ..nodes.base import SecretInputs
+
+from ..nodes.base import ProvisionedNode, SecretInputs
 from ..runtime.providers import deferred
 from .node import machine_input
-from talos_stacks.machineconfig.config_images import kubernetes_images
-from talos_stacks.clients.talos.machine_config import declared
-from talos_stacks.clients.talos.machine_config import digest
-from talos_stacks.clients.talos.machine_config import settings_digest
-from talos_stacks.clients.talos.machine_config import parse_objects
+
 
 class Kubernetes(pulumi.CustomResource):
     """The Kubernetes images on all nodes. A change is rolled out to the whole cluster, one component at a time.

@@ -5,17 +5,13 @@ joining node's vote. It may only be staged. And a retiring node gets no config, 
 """
 
 import asyncio
-from collections.abc import Callable
-from collections.abc import Mapping
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
+
 import pulumi
-from talos_stacks.clients.talos import ApplyMode
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos import TalosError
+
+from talos_stacks.clients.talos import ApplyMode, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.core import progress
@@ -23,36 +19,23 @@ from talos_stacks.core.trees import is_within
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.address_move.spec import pending_moves
-from talos_stacks.lifecycle.health.conditions import API_RESPONDS
-from talos_stacks.lifecycle.health.conditions import Unmet
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.polling import all_of
-from talos_stacks.lifecycle.health.polling import poll_until
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.lifecycle.node.config_markers import settled_configs
 from talos_stacks.lifecycle.rollout.plan import StepKind
-from talos_stacks.machineconfig.firewall import RULE_KIND
-from talos_stacks.machineconfig.firewall import RuleSet
-from talos_stacks.machineconfig.firewall import with_sources
-from talos_stacks.machineconfig.impact import NO_KEXEC
-from talos_stacks.machineconfig.impact import Effect
-from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
+from talos_stacks.machineconfig.impact import NO_KEXEC, Effect, effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import NETWORK_KINDS
 from talos_stacks.machineconfig.version_changes.table import changes_between
-from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery import Configuration
-from talos_stacks.machinery import parse_configuration
-from talos_stacks.machinery import validate
+from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.machinery.releases.talos_features import uses_uki_cmdline
-from talos_stacks.machinery.releases.versions import Contract
-from talos_stacks.machinery.releases.versions import parse_tag
+from talos_stacks.machinery.releases.versions import Contract, parse_tag
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state.deployed import AppliedConfig
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from .context import Planner
-from .context import RolloutContext
-from .context import RolloutPart
-from talos_stacks.machineconfig.impact_table import Impact
+from talos_stacks.topology import Node, Topology
+
+from .context import Planner, RolloutContext, RolloutPart
 
 _TIMEOUT = 30.0  # seconds for a node that has just responded
 

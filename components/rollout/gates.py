@@ -1,37 +1,31 @@
 """The gates of an update, and the `NodeRunner` that passes each node through them."""
 
-from collections.abc import Container
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
+
 import pulumi
+
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.machine_config import images
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.health.cluster import wait_to_join
-from talos_stacks.lifecycle.health.conditions import Condition
-from talos_stacks.lifecycle.health.conditions import Unmet
-from talos_stacks.lifecycle.health.manifest_status import unapplied_manifests
-from talos_stacks.lifecycle.health.manifest_status import unloaded_manifests
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.polling import assume
-from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.health.polling import wait
+from talos_stacks.lifecycle.health.conditions import Condition, Unmet
+from talos_stacks.lifecycle.health.manifest_status import unapplied_manifests, unloaded_manifests
+from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, wait
 from talos_stacks.lifecycle.node.config_markers import wait_for_configs
-from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.lifecycle.rollout.health import HealthSurvey
+from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.manual_edits import edited_paths
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import Node
-from .context import RolloutContext
-from .context import RolloutPart
+
+from .context import RolloutContext, RolloutPart
 from .early_config import FirewallAccess
 from .hardware_gate import HardwareGate
 from .migration_gates import MigrationGates
-from talos_stacks.clients.talos.machine_config import images
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.rollout.runner import NodeRunner

@@ -2,55 +2,31 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
-from datetime import UTC
-from datetime import datetime
+from datetime import UTC, datetime
+
 import pulumi
-from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.kubernetes import nodes
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos import https
-from talos_stacks.findings import FindingsError
-from talos_stacks.findings import Location
-from talos_stacks.findings import Severity
-from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.polling import warn
-from talos_stacks.lifecycle.kubeadm_removal.successors import save_labels
-from talos_stacks.lifecycle.kubeadm_removal.successors import wait_for_successor
-from talos_stacks.lifecycle.kubeadm_removal.successors import wait_until_connected
-from talos_stacks.lifecycle.node.kubernetes_node import any_api
-from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
-from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.kubernetes.config_maps import read
+from talos_stacks.clients.talos import Credentials, NotReady, https
+from talos_stacks.findings import FindingsError, Location, Severity, join_names
+from talos_stacks.lifecycle.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.kubeadm_removal.successors import save_labels, wait_for_successor, wait_until_connected
+from talos_stacks.lifecycle.node.kubernetes_node import any_api, has_ready_node, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.workload.spec import SKIP
-from talos_stacks.lifecycle.workload.spec import is_skipped
+from talos_stacks.lifecycle.workload.spec import SKIP, is_skipped
 from talos_stacks.machinery.sections import parse_shared
-from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.objects import from_api
-from talos_stacks.migration.kubeadm.objects import security_group
-from talos_stacks.migration.kubeadm.objects import served_certificate
-from talos_stacks.migration.kubeadm.preflight import LISTS
-from talos_stacks.migration.kubeadm.preflight import MigrationTarget
-from talos_stacks.migration.kubeadm.preflight import Report
-from talos_stacks.migration.kubeadm.preflight import preflight
-from talos_stacks.migration.kubeadm.preflight import repeated_findings
+from talos_stacks.migration.kubeadm.objects import Object, from_api, security_group, served_certificate
+from talos_stacks.migration.kubeadm.preflight import LISTS, MigrationTarget, Report, preflight, repeated_findings
 from talos_stacks.migration.kubeadm.preflight_inputs import read_evidence
 from talos_stacks.migration.kubeadm.static_pods import static_pods
-from talos_stacks.topology import KubeadmNode
-from talos_stacks.topology import Migration
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.topology import KubeadmNode, Migration, Node, Topology
+
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder
-from .context import ReadSecurityGroups
-from .context import RolloutContext
-from .context import RolloutPart
-from talos_stacks.clients.kubernetes.config_maps import read
+from .context import ReadSecurityGroups, RolloutContext, RolloutPart
 
 PASSED_ANNOTATION = "talos-stacks.dev/preflight"
 """Records on the kube-system namespace when the preflight passed. Most checks fail on a half-migrated cluster."""

@@ -1,34 +1,30 @@
 """What an update does once, before the first node gets a rollout slot."""
 
 import asyncio
-from collections.abc import Collection
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+
 import pulumi
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos import TalosError
+
+from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos.machine_config import COMPONENTS, PROXY
 from talos_stacks.core.concurrency import Once
 from talos_stacks.engine.invocation import is_partial_update
-from talos_stacks.lifecycle.health.polling import all_of
-from talos_stacks.lifecycle.health.polling import label
+from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import StepKind
-from talos_stacks.machineconfig.config_images import kubernetes_images
-from talos_stacks.machineconfig.config_images import with_kubernetes_images
+from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import network_changes
-from talos_stacks.machinery.releases.versions import Contract
-from talos_stacks.machinery.releases.versions import image_version
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from .context import RolloutContext
-from .context import RolloutPart
+from talos_stacks.machinery.releases.versions import Contract, image_version
+from talos_stacks.topology import Node, Topology
+
+from .context import RolloutContext, RolloutPart
 from .hook_pairs import HookPairs
 from .upgrade_preflight import UpgradePreflight
-from talos_stacks.machineconfig.impact_table import Impact
-from talos_stacks.clients.talos.machine_config import COMPONENTS
-from talos_stacks.clients.talos.machine_config import PROXY
+
 
 class UpgradeRepair(RolloutPart):
     """A node's config follows its upgrades. But a reverted or corrected config may be what the upgrades need."""

@@ -9,37 +9,30 @@ Terraform would mark them as tainted. Pulumi sends them an update instead, which
 """
 
 import json
-from collections.abc import Collection
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+
 import pulumi
+
 from talos_stacks.core import tokens
+from talos_stacks.engine.credential_copies import StackCredentials, replaced_logins, with_inputs
 from talos_stacks.engine.errors import PulumiError
-from talos_stacks.engine.invocation import invocations
-from talos_stacks.engine.invocation import option_values
-from talos_stacks.platforms.trust import PlatformApi
-from talos_stacks.platforms.trust import with_deployed_api
-from talos_stacks.project.release import describe_newer_state
-from talos_stacks.project.release import installed_release
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state import urn_type
+from talos_stacks.engine.invocation import invocations, option_values
+from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
+from talos_stacks.platforms.trust import PlatformApi, with_deployed_api
+from talos_stacks.project.release import describe_newer_state, installed_release
+from talos_stacks.state import Resource, StateIndex, StateResource, urn_type
 from talos_stacks.state.deployed import IS_IMPORTED
 from talos_stacks.state.host_outage import MANUAL as OUTAGE_MANUAL
 from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.update_records import WRITTEN_BY, stored_releases
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
+
 from ..runtime.registry import current_program
-from talos_stacks.state.update_records import WRITTEN_BY
-from talos_stacks.state.update_records import stored_releases
-from talos_stacks.engine.credential_copies import StackCredentials
-from talos_stacks.engine.credential_copies import replaced_logins
-from talos_stacks.engine.credential_copies import with_inputs
-from talos_stacks.engine.stack_errors import MANUAL
-from talos_stacks.engine.stack_errors import REPLACE_HINT
+
 
 def reject_used_plan(state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""

@@ -1,63 +1,50 @@
 """Ask the nodes what the state cannot tell. An update that needs no answer contacts no node."""
 
 import asyncio
-from collections.abc import Awaitable
-from collections.abc import Callable
-from collections.abc import Iterable
-from collections.abc import Mapping
-from collections.abc import Sequence
+import shlex
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import TypeVar
+
 import pulumi
-from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos import TalosError
-from talos_stacks.clients.talos import hardware
-from talos_stacks.core import tokens
-from talos_stacks.lifecycle.health.polling import QUICK_PROBE
-from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
-from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.final_config import generate_args
-from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
-from talos_stacks.machineconfig.version_changes.conditions import DEFAULT_TIME_SERVER
-from talos_stacks.machineconfig.version_changes.conditions import uses_dhcp
-from talos_stacks.machineconfig.version_changes.table import TIME_SERVER_NTS
-from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES
-from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery import generate_configuration
-from talos_stacks.state import StateIndex
-from talos_stacks.state.kept_settings import with_kept_behavior
-from talos_stacks.state.machine_secrets import DeployedSecrets
-from ..changes.change import StackChange
-from ..inputs.plan import RenderedStack
-import shlex
-from collections.abc import Collection
-from pulumi.runtime import mocks
-from pulumi.runtime import settings
+from pulumi.runtime import mocks, settings
+
+from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.engine.invocation import invocations
-from talos_stacks.engine.invocation import is_partial_update
-from talos_stacks.engine.invocation import option_values
+from talos_stacks.core import tokens
+from talos_stacks.engine.invocation import (
+    invocations,
+    is_partial_update,
+    is_replacement_requested,
+    option_values,
+    replace_targets,
+)
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import in_maintenance
-from talos_stacks.lifecycle.health.polling import NODE_PROBE
+from talos_stacks.lifecycle.health.polling import NODE_PROBE, QUICK_PROBE
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.lifecycle.updates.pending import PendingChanges
+from talos_stacks.machineconfig.final_config import FinalConfig, generate_args
+from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
+from talos_stacks.machineconfig.version_changes.conditions import DEFAULT_TIME_SERVER, uses_dhcp
+from talos_stacks.machineconfig.version_changes.table import TIME_SERVER_NTS, VERSION_CHANGES
+from talos_stacks.machinery import ConfigError, generate_configuration
+from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report import is_report_requested
-from talos_stacks.state.report import send
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
-from ..changes.change import Observations
+from talos_stacks.state.kept_settings import with_kept_behavior
+from talos_stacks.state.machine_secrets import DeployedSecrets
+from talos_stacks.state.report import ProgramReport, is_report_requested, send
+from talos_stacks.topology import Node, Topology
+
+from ..changes.change import Observations, StackChange
 from ..changes.read_once import find_breakages
-from ..changes.talos_version import depends_on_pods
-from ..changes.talos_version import nodes_with_new_behavior
+from ..changes.talos_version import depends_on_pods, nodes_with_new_behavior
+from ..inputs.plan import RenderedStack
 from ..runtime.registry import current_program
-from talos_stacks.engine.invocation import is_replacement_requested
-from talos_stacks.engine.invocation import replace_targets
+
 
 async def with_drift(
     stored: DeployedState, state: DeployedState, plan: RenderedStack, replaced: Collection[str]

@@ -5,55 +5,40 @@ Pulumi deletes the old machine last. A machine that is deleted first takes its M
 """
 
 import asyncio
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Mapping
-from contextlib import AbstractContextManager
-from contextlib import nullcontext
-from dataclasses import dataclass
-from dataclasses import replace
-from functools import cached_property
-from functools import partial
-from typing import TYPE_CHECKING
-from typing import Any
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
+
 import pulumi
+
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.trees import walk
 from talos_stacks.engine.invocation import is_partial_update
-from talos_stacks.findings import NOTHING
-from talos_stacks.findings import Finding
-from talos_stacks.findings import join_names
+from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.lifecycle.rollout.health import HEAD_START
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
-from talos_stacks.state import StateIndex
-from talos_stacks.state import StateResource
-from talos_stacks.state import reveal
-from talos_stacks.state import urn_name
-from talos_stacks.state import urn_type
+from talos_stacks.state import StateIndex, StateResource, reveal, urn_name, urn_type
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.inputs import DEFAULTS
 from talos_stacks.state.properties import MACHINE
-from talos_stacks.state.report import ProgramReport
-from talos_stacks.state.report import send
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.state.report import ProgramReport, send
+from talos_stacks.topology import Node, Topology
+
 from ..images import BootImages
-from ..inputs.plan import RenderedStack
-from ..inputs.plan import validation_error
+from ..inputs.plan import RenderedStack, validation_error
 from ..inputs.topology import GivenTopology
 from ..machine_secrets import MachineSecrets
+from ..nodes.hooks import Rejections
 from ..rollout.context import as_run_error
 from ..runtime.messages import log_note
-from ..runtime.registry import MANUAL
-from ..runtime.registry import Handler
-from ..runtime.registry import HeldMachine
-from ..runtime.registry import HeldMachines
+from ..runtime.registry import MANUAL, Handler, HeldMachine, HeldMachines
 from ..runtime.sdk import wait_for_dependencies
-from ..nodes.hooks import Rejections
 
 if TYPE_CHECKING:
     from ..rollout.machine_updates import MachineUpdates

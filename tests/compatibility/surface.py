@@ -8,12 +8,12 @@ import shutil
 import tempfile
 from pathlib import Path
 from unittest.mock import patch
+
 import yaml
-from talos_stacks.components.state.retained_components import BARE_METAL_NODE
-from talos_stacks.components.state.retained_components import MACHINE_CONFIG
+from talos_stacks.components.state.migrations import BARE_METAL_NODE, MACHINE_CONFIG
+
 from components.state.previous import StateReader
-from talos_stacks.cli.main import main
-from talos_stacks.cli.main import parser
+from talos_stacks.cli.main import main, parser
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
@@ -21,8 +21,7 @@ from talos_stacks.state import urn_type
 from talos_stacks.topology.platforms.scaleway import PLATFORM as SCALEWAY
 from talos_stacks.topology.schema import stack_schema
 from tests.checkout import ROOT
-from tests.compatibility.pins import json_keys
-from tests.compatibility.pins import pinned
+from tests.compatibility.pins import json_keys, pinned
 from tests.components.mocked import requests
 from tests.components.stored_state import reading
 from tests.versions import CONTRACT_1_13

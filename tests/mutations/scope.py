@@ -2,6 +2,7 @@
 
 import re
 from functools import cache
+
 from tests.checkout import ROOT
 
 PACKAGES = ("components", "talos_stacks")

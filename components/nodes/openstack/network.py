@@ -1,26 +1,21 @@
 """The nodes' network, the Kubernetes API endpoint in it, and the security groups."""
 
-from collections.abc import Iterable
-from collections.abc import Mapping
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+
 import pulumi
-from pulumi_openstack import loadbalancer
-from pulumi_openstack import networking
-from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.core.ports import TALOS_API_PORT
+from pulumi_openstack import loadbalancer, networking
+
+from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.machineconfig.cilium import CiliumSettings
-from talos_stacks.machineconfig.ingress import IngressRule
-from talos_stacks.machineconfig.ingress import security_group_rules
-from talos_stacks.topology import MachineType
-from talos_stacks.topology import Node
-from talos_stacks.topology import Topology
+from talos_stacks.machineconfig.ingress import IngressRule, security_group_rules
+from talos_stacks.topology import MachineType, Node, Topology
 from talos_stacks.topology.platforms.openstack.rules import load_balancer_addresses
-from talos_stacks.topology.types import AnyAddress
-from talos_stacks.topology.types import AnyNetwork
+from talos_stacks.topology.types import AnyAddress, AnyNetwork
+
+from ...runtime.unknown import derived
 from .deployed import DeployedResources
 from .provider import settings_of
-from ...runtime.unknown import derived
 
 _IDLE_TIMEOUT_MS = 10 * 60 * 1000
 """The load balancer's idle timeout. The default of 50 seconds disconnects `kubectl exec` and `kubectl logs -f`."""

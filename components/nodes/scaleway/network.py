@@ -4,42 +4,29 @@ Permanent port forwards (PAT rules) from the public gateway to the nodes (ADR 47
 """
 
 import shlex
-from collections.abc import Iterable
-from collections.abc import Iterator
-from collections.abc import Sequence
-from dataclasses import dataclass
-from dataclasses import replace
-from ipaddress import IPv4Address
-from ipaddress import IPv4Network
-from ipaddress import IPv6Address
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
+
 import pulumi
-from pulumiverse_scaleway import ipam
-from pulumiverse_scaleway import loadbalancers
+from pulumiverse_scaleway import ipam, loadbalancers
 from pulumiverse_scaleway import network as vpc
-from talos_stacks.clients.scaleway import ScalewayError
-from talos_stacks.clients.scaleway import default_routes
+
+from talos_stacks.clients.scaleway import ScalewayError, default_routes
 from talos_stacks.core import tokens
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding
-from talos_stacks.platforms.clients import ScalewayLogin
-from talos_stacks.platforms.clients import platform_client
+from talos_stacks.platforms.clients import ScalewayLogin, platform_client
 from talos_stacks.platforms.scaleway.network_users import tags_for_stack
-from talos_stacks.state import Resource
-from talos_stacks.state import StateIndex
-from talos_stacks.state.scaleway import OPEN_PORT
-from talos_stacks.state.scaleway import open_kubernetes_port
-from talos_stacks.topology import Topology
-from talos_stacks.topology import port_forwards
+from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state.scaleway import OPEN_PORT, open_kubernetes_port
+from talos_stacks.topology import Topology, port_forwards
 from talos_stacks.topology.platforms.scaleway.rules import load_balancer_addresses
-from .deployed import Deployed
-from .provider import LOOKUP_TIMEOUT
-from .provider import SECRET_KEY
-from .provider import Locality
-from .provider import locality_of
-from .provider import settings_of
+
 from ...runtime.registry import FoundationNetwork
-from ...runtime.unknown import hide_substitutes
-from ...runtime.unknown import derived
+from ...runtime.unknown import derived, hide_substitutes
+from .deployed import Deployed
+from .provider import LOOKUP_TIMEOUT, SECRET_KEY, Locality, locality_of, settings_of
 
 _IDLE_TIMEOUT = "1h"
 """The defaults of 5 and 15 minutes disconnect an idle `kubectl exec` or `kubectl logs -f`."""

@@ -2,30 +2,21 @@
 
 import posixpath
 import re
-from collections.abc import Iterator
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
+
+from talos_stacks.clients.kubernetes.drain import has_unhealthy_pods
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
-from talos_stacks.clients.kubernetes.volumes import is_below
-from talos_stacks.clients.kubernetes.volumes import is_stored_on
+from talos_stacks.clients.kubernetes.volumes import is_below, is_stored_on
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.findings import Finding
-from talos_stacks.findings import show
+from talos_stacks.findings import Finding, show
 from talos_stacks.machinery.releases.talos_features import lacks_kubelet_plugin_folder
 from talos_stacks.migration.kubeadm.kube_vip import find_kube_vip
-from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
-from talos_stacks.migration.kubeadm.nodes import labels_of
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.cluster import Workload
-from talos_stacks.migration.kubeadm.preflight.cluster import location_of
-from talos_stacks.migration.kubeadm.preflight.cluster import name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT
-from talos_stacks.migration.kubeadm.preflight.report import blocker
-from talos_stacks.migration.kubeadm.preflight.report import unknown
-from talos_stacks.migration.kubeadm.preflight.report import warning
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning
 from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
-from talos_stacks.clients.kubernetes.drain import has_unhealthy_pods
 
 _HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
 _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")
