@@ -29,7 +29,7 @@ ALLOWED = {
     "talos_stacks/engine/invocation.py": "run `pulumi up`",
 }
 """The commands for plain Pulumi or another Pulumi program, and the one that installs a project's own talos-stacks."""
-TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/**/*.*")
+TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/project/template/*.md", "patches/**/*.*")
 STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
 

@@ -23,7 +23,7 @@ GNU_OR_BASH_4 = re.compile(
 SCRIPTS = (
     "pipelines/run",
     "provider/pulumi-resource-talos-lifecycle",
-    "talos_stacks/cli/commands/new/project/Makefile",
+    "talos_stacks/project/template/Makefile",
     "tools/release/install",
 )
 

@@ -14,6 +14,8 @@ PACKAGE = Path(__file__).resolve().parents[1]
 """The folder of the installed package."""
 DATA = PACKAGE / "data" if (PACKAGE / "data").is_dir() else PACKAGE.parent
 """The folder with the shipped patches, docs and pipelines: ``data/`` in a wheel, the root of a checkout."""
+TEMPLATE = Path(__file__).resolve().with_name("template")
+"""The folder with the files that only a new project has."""
 _ALMOST_A_STACK_FILE = re.compile(
     r"pulumi[._ -](?P<yaml>.+?)\.ya?ml(?:\.txt)?|pulumi\.(?P<json>.+)\.json", re.IGNORECASE
 )

@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-from talos_stacks.project import DATA, PACKAGE
+from talos_stacks.project import DATA, TEMPLATE
 from talos_stacks.project.lock import digest
 
 _PROGRAM = "__main__.py"
-_SHIPPED = (PACKAGE / "cli/commands/new/project" / _PROGRAM, DATA / _PROGRAM)
+_SHIPPED = (TEMPLATE / _PROGRAM, DATA / _PROGRAM)
 """That of a new project, and that of a checkout."""
 
 

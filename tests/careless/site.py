@@ -100,7 +100,7 @@ class Site:
         settings["runtime"]["options"]["virtualenv"] = str(_VIRTUALENV)
         (self.project / "Pulumi.yaml").write_text(yaml.safe_dump(settings))
         (self.project / "talos-stacks.json").write_text("{}\n")
-        shutil.copy(ROOT / "talos_stacks/cli/commands/new/project/gitignore", self.project / ".gitignore")
+        shutil.copy(ROOT / "talos_stacks/project/template/gitignore", self.project / ".gitignore")
 
     def _deploy_cluster(self, cluster: Cluster) -> None:
         self.lab.up("--stack", cluster.name)

@@ -29,7 +29,7 @@ ALLOWED = {
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/existing-pki.md": {"pulumi config"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
-    "talos_stacks/cli/commands/new/project/README.md": {"make setup"},
+    "talos_stacks/project/template/README.md": {"make setup"},
     "tools/bench/README.md": {"make bench", "pulumi preview", "pulumi up"},
 }
 """The quick start for a checkout, a verified installation, another Pulumi program, warnings, and the benchmarks."""

@@ -14,7 +14,7 @@ from tests.docs.pages import PAGES, anchors, links, repository_files
 pytestmark = pytest.mark.slow
 
 CITATION = re.compile(r"(?<![\w/])docs/[\w./-]+\.(?:md|json|png)(?:#[\w-]+)?")
-TEMPLATES = "talos_stacks/cli/commands/new/project/"
+TEMPLATES = "talos_stacks/project/template/"
 """The links in these files are relative to a new project."""
 SHIPPED = ("components/", "patches/", "pipelines/", "provider/", "talos_stacks/")
 OTHER_PATHS = (

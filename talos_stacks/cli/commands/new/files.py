@@ -11,7 +11,7 @@ from talos_stacks.cli.output.terminal import warn
 from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented
-from talos_stacks.project import DATA, LOCK_FILE, PROJECT, install_packages
+from talos_stacks.project import DATA, LOCK_FILE, PROJECT, TEMPLATE, install_packages
 from talos_stacks.project.lock import ProjectLock, digest
 from talos_stacks.project.manual import restore_manual, shipped_pages
 
@@ -20,7 +20,6 @@ INSTALLER = "install_packages.py"
 REQUIREMENTS_FILES = (install_packages.HASHES, requirements.FILE)
 """The files whose content depends on the source of the release and on the user's own requirements."""
 EXECUTABLES = (LAUNCHER, "pipelines/run")
-_TEMPLATES = Path(__file__).parent / "project"
 _VERSION_COMMENTS = {
     "talos": "change this line to upgrade Talos",
     "contract": "the config format; only `talos-stacks raise-contract` changes it",
@@ -29,7 +28,7 @@ _VERSION_COMMENTS = {
 
 def project_files() -> dict[str, bytes]:
     """Return the content of each file by its path in the project, except for the lock file."""
-    templates = sorted(path for path in _TEMPLATES.iterdir() if path.is_file())
+    templates = sorted(path for path in TEMPLATE.iterdir() if path.is_file())
     copied = ("renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"))
     return {
         **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
