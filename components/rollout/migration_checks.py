@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pulumi
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
-from talos_stacks.clients.kubernetes.config_maps import read
+from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
 from talos_stacks.clients.talos import Credentials, NotReady, https
 from talos_stacks.findings import FindingsError, Location, Severity, join_names
 from talos_stacks.lifecycle.health.polling import WaitOptions, warn
@@ -69,7 +69,7 @@ async def repeat_preflight(context: RolloutContext, old: KubeadmNode, control_pl
 
 
 async def _read_objects(client: Client) -> list[Object]:
-    return [*from_api(await read(client, LISTS, pulumi.log.warn))]
+    return [*from_api(await read_kubeadm_objects(client, LISTS, pulumi.log.warn))]
 
 
 async def _target(context: RolloutContext) -> MigrationTarget:

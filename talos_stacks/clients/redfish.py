@@ -1,6 +1,6 @@
 """A blocking Redfish client for one system, and the differences between BMCs. sushy makes the requests.
 
-Source: Ironic, redfish/boot.py, redfish/management.py, redfish/power.py and drac/boot.py in drivers/modules.
+Source of the differences: Ironic, redfish/{boot,management,power}.py and drac/boot.py in drivers/modules.
 """
 
 import contextlib

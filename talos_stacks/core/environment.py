@@ -1,8 +1,4 @@
-"""What a process learns from its environment: the user's cache folder, a CI job, and the Pulumi organization.
-
-Commands know a stack by its short name, as the program and the stack file do. The organization is added at the edges:
-in the arguments of Pulumi, and in the commands that messages suggest.
-"""
+"""What a process learns from its environment: the user's cache folder, a CI job, and the Pulumi organization."""
 
 import os
 import re
@@ -14,7 +10,7 @@ from typing import Self
 
 
 def user_cache() -> Path:
-    """Return the folder, which need not exist."""
+    """Return the folder for files that talos-stacks can download again. It need not exist."""
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "talos-stacks"
 
 
@@ -53,7 +49,11 @@ _selection = _Selection()
 
 @contextmanager
 def use_organization(organization: str) -> Iterator[None]:
-    """Look for all stacks in an organization during the block. With "", Pulumi uses its default organization."""
+    """Look for all stacks in an organization during the block. With "", Pulumi uses its default organization.
+
+    Commands know a stack by its short name, as the program and the stack file do. The organization is added at the
+    edges: in the arguments of Pulumi, and in the commands that messages suggest.
+    """
     before = _selection.organization
     _selection.organization = organization
     try:

@@ -1,8 +1,4 @@
-"""Walk and copy nested dicts and lists, such as parsed YAML or JSON, and reuse the work on their shared parts.
-
-Most of a node's machine config is the same object as in the other nodes of its role, because patches are merged without
-copying what they leave unchanged. Comparing identities finds these parts without reading them.
-"""
+"""Walk and copy nested dicts and lists, such as parsed YAML or JSON, and reuse the work on their shared parts."""
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import reduce, wraps
@@ -63,6 +59,9 @@ def once_per_object(function: Callable[P, T]) -> Callable[P, T]:
     """Reuse the result of a pure function for identical positional arguments and equal keyword arguments.
 
     Nothing may modify the arguments or the result afterward.
+
+    Most of a node's machine config is the same object as in the other nodes of its role, because patches are merged
+    without copying what they leave unchanged. Comparing identities finds these parts without reading them.
     """
     results: dict[tuple[object, ...], tuple[T, object]] = {}
 

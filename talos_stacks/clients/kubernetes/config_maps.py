@@ -37,7 +37,7 @@ _SYSTEM = "/api/v1/namespaces/kube-system"
 _CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy", "coredns")
 
 
-async def read(
+async def read_kubeadm_objects(
     client: Client, lists: Mapping[str, Mapping[str, str]], report: Callable[[str], None]
 ) -> list[dict[str, Any]]:
     """Return kubeadm's ConfigMaps, the Nodes, the kube-system pods, and the extra ``lists`` (queries by path).

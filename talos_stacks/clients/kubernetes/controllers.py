@@ -1,8 +1,4 @@
-"""The controllers of pods: how many ready pods they need, which pods they have, and their rollouts.
-
-The rules are those of `kubectl rollout status` (pkg/polymorphichelpers/rollout_status.go), except that a StatefulSet's
-pods must be available and not only ready, and that a Deployment may still finish after its progress deadline.
-"""
+"""The controllers of pods: how many ready pods they need, which pods they have, and their rollouts."""
 
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
@@ -293,6 +289,10 @@ def pending_reason(workload: Object, *, down: int, require_available: bool = Tru
     """Return why a rollout is incomplete, or "". With ``require_available``, the pods must also be available.
 
     ``down`` is the number of pods that may be missing or outdated.
+
+    The rules are those of `kubectl rollout status` (pkg/polymorphichelpers/rollout_status.go), except that a
+    StatefulSet's pods must be available and not only ready, and that a Deployment may still finish after its progress
+    deadline.
     """
     kind, status = workload["kind"], workload.get("status") or {}
     if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):

@@ -1,9 +1,4 @@
-"""Drain a Node with the Eviction API, and find the PodDisruptionBudgets that would block that.
-
-Kubernetes does not move pods back after a drain, so the replicas of a workload gather on one Node. A new kubeadm
-cluster has both CoreDNS pods on one Node from the start. Without a PodDisruptionBudget, a drain would evict them all at
-once.
-"""
+"""Drain a Node with the Eviction API, and find the PodDisruptionBudgets that would block that."""
 
 import asyncio
 import contextlib
@@ -64,7 +59,12 @@ class _Spared:
 
 
 class LastPods:
-    """The pods that one drain spares for now. It stops only for a replacement that fails on a changed Node."""
+    """The pods that one drain spares for now. It stops only for a replacement that fails on a changed Node.
+
+    Kubernetes does not move pods back after a drain, so the replicas of a workload gather on one Node. A new kubeadm
+    cluster has both CoreDNS pods on one Node from the start. Without a PodDisruptionBudget, a drain would evict them
+    all at once.
+    """
 
     def __init__(
         self, client: Client, node: str, timeout: float, report: Callable[[str], None], guard: DrainGuard

@@ -1,7 +1,4 @@
-"""Who owns an object: its field managers, Talos's inventory, or a GitOps tool.
-
-Talos wrote its objects with Update before 1.13 and uses Apply since. Kubernetes treats these as two managers.
-"""
+"""Who owns an object: its field managers, Talos's inventory, or a GitOps tool."""
 
 from collections.abc import Iterable, Iterator, Mapping, Set
 from typing import Any
@@ -46,6 +43,8 @@ def upgrade_managed_fields(live: Object) -> list[Mapping[str, Any]] | None:
     """Return managedFields with Talos's Update entries merged into its Apply entry; None if there are none.
 
     Without this, a field that is removed from a manifest would stay in the object forever.
+
+    Talos wrote its objects with Update before 1.13 and uses Apply since. Kubernetes treats these as two managers.
     """
     entries = list(_entries(live))
     updates = [entry for entry in entries if _is_talos_update(entry)]
@@ -73,26 +72,27 @@ def _merged(one: Mapping[str, Any], other: Mapping[str, Any]) -> dict[str, Any]:
     return {**one, **{key: _merged(one.get(key, {}), value) for key, value in other.items()}}
 
 
-NAME = "talos-bootstrap-manifests-inventory"
-SECRETS = "talos-stacks-secrets-inventory"
+TALOS_INVENTORY = "talos-bootstrap-manifests-inventory"
+"""The ConfigMap whose keys are the objects that Talos 1.13 and later has applied, in talosctl's format."""
+SECRETS_INVENTORY = "talos-stacks-secrets-inventory"
 """A second inventory in the same format, of the Secrets that talos-stacks writes itself."""
-ANNOTATION = "config.k8s.io/owning-inventory"
+INVENTORY_ANNOTATION = "config.k8s.io/owning-inventory"
 """The annotation that names an object's inventory."""
 _RBAC = "rbac.authorization.k8s.io"
 
 
-def owner(live: Object) -> str:
+def inventory_of(live: Object) -> str:
     """Return the inventory that an object is annotated with, or an empty string."""
-    return str((live["metadata"].get("annotations") or {}).get(ANNOTATION, ""))
+    return str((live["metadata"].get("annotations") or {}).get(INVENTORY_ANNOTATION, ""))
 
 
-async def read(client: Client, name: str = NAME) -> set[Reference]:
+async def read_inventory(client: Client, name: str = TALOS_INVENTORY) -> set[Reference]:
     """Return the inventory's entries; an empty set if it does not exist yet."""
     return set(map(reference_of, await read_data(client, name)))
 
 
-async def write(
-    client: Client, name: str = NAME, *, add: Iterable[Reference] = (), remove: Iterable[Reference] = ()
+async def write_inventory(
+    client: Client, name: str = TALOS_INVENTORY, *, add: Iterable[Reference] = (), remove: Iterable[Reference] = ()
 ) -> None:
     """Add and remove entries without touching the others, because the control planes also write to the inventory."""
     data = {key_of(reference): "" for reference in add} | dict.fromkeys(map(key_of, remove))
@@ -100,10 +100,10 @@ async def write(
         await merge_data(client, name, data)
 
 
-async def move(client: Client, references: Set[Reference], *, source: str, target: str) -> None:
+async def move_entries(client: Client, references: Set[Reference], *, source: str, target: str) -> None:
     """Make sure that ``target`` has these entries, and then that ``source`` does not."""
-    await write(client, target, add=references - await read(client, target))
-    await write(client, source, remove=references & await read(client, source))
+    await write_inventory(client, target, add=references - await read_inventory(client, target))
+    await write_inventory(client, source, remove=references & await read_inventory(client, source))
 
 
 def key_of(reference: Reference) -> str:
@@ -139,7 +139,7 @@ def deploying_tool(live: Object, desired: Object) -> str:
 
 def external_owner(live: Object) -> str:
     """Return the name of the tool or inventory that claims an object, or an empty string."""
-    if (other := owner(live)) not in ("", NAME, SECRETS):
+    if (other := inventory_of(live)) not in ("", TALOS_INVENTORY, SECRETS_INVENTORY):
         return f"the inventory {other}"
     metadata = live["metadata"]
     for markers, present in ((_ANNOTATIONS, metadata.get("annotations")), (_LABELS, metadata.get("labels"))):

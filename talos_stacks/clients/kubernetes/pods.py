@@ -1,7 +1,4 @@
-"""Pods: their state, the Nodes that they can run on, and those that probe the pod network.
-
-Source: component-helpers/scheduling/corev1/nodeaffinity and ``NodeShouldRunDaemonPod`` in Kubernetes.
-"""
+"""Pods: their state, the Nodes that they can run on, and those that probe the pod network."""
 
 import asyncio
 import math
@@ -171,7 +168,10 @@ _TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/",
 
 
 def is_meant_for(spec: Object, node: Node) -> bool:
-    """Return whether a pod spec selects a Node, and tolerates the taints that the Node has while it is healthy."""
+    """Return whether a pod spec selects a Node, and tolerates the taints that the Node has while it is healthy.
+
+    Source: component-helpers/scheduling/corev1/nodeaffinity and ``NodeShouldRunDaemonPod`` in Kubernetes.
+    """
     if not (spec.get("nodeSelector") or {}).items() <= node.labels.items():
         return False
     if spec.get("nodeName") not in (None, "", node.name):
@@ -255,13 +255,13 @@ def is_probe(pod: Pod) -> bool:
     return (pod["metadata"].get("labels") or {}).get(_LABEL) == _PROBE_NAME
 
 
-async def by_node(client: Client) -> dict[str, Pod]:
+async def probes_by_node(client: Client) -> dict[str, Pod]:
     """Return the probe pods by the names of their Nodes."""
     listed = (await client.get(PODS, labelSelector=f"{_LABEL}={_PROBE_NAME}"))["items"]
     return {pod["spec"]["nodeName"]: pod for pod in listed}
 
 
-async def create(client: Client, node: str) -> Pod:
+async def create_probe(client: Client, node: str) -> Pod:
     """Create the probe pod of a Node. It gets its address with its sandbox, so its container never has to start."""
     container = {
         "name": "probe",
@@ -282,9 +282,9 @@ async def create(client: Client, node: str) -> Pod:
     )
 
 
-async def delete_all(client: Client) -> None:
+async def delete_probes(client: Client) -> None:
     """Delete the probe pods, including those of an interrupted run."""
-    for pod in (await by_node(client)).values():
+    for pod in (await probes_by_node(client)).values():
         with unless_not_found():
             await client.delete(f"{PODS}/{pod['metadata']['name']}")
 
@@ -300,7 +300,7 @@ def rejection(pod: Pod) -> str:
     return str(status.get("reason", "it has failed")) if status.get("phase") == "Failed" else ""
 
 
-async def connect(client: Client, pod: Pod) -> str:
+async def connect_to_probe(client: Client, pod: Pod) -> str:
     """Let the API server connect to a pod. Return "" if the pod answers, and otherwise the reason.
 
     Nothing listens in the pod, so its answer is to refuse the connection. Raises KubernetesError if the API server has

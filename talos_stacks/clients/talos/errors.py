@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from grpclib.const import Status
 
 from talos_stacks.core.machine_identity import MANUAL
-from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN, PEM_BLOCK, replace_encoded
+from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN, PEM_BLOCK, REDACTED, replace_encoded
 from talos_stacks.core.secrets.masking import mask
 
 Code = Status  # gRPC status codes
@@ -140,11 +140,11 @@ class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a 
 
 def redact(text: str) -> str:
     """Remove secrets, certificates and config diffs from a node's message, and shorten it to one line."""
-    text = _DIFF.sub("[redacted]", mask(text))
-    text = PEM_BLOCK.sub("[redacted]", text)
-    text = BOOTSTRAP_TOKEN.sub("[redacted]", text)
-    text = _YAML_SCALAR.sub(r"\1[redacted]", text)
-    text = replace_encoded(text, "[redacted]")
+    text = _DIFF.sub(REDACTED, mask(text))
+    text = PEM_BLOCK.sub(REDACTED, text)
+    text = BOOTSTRAP_TOKEN.sub(REDACTED, text)
+    text = _YAML_SCALAR.sub(rf"\1{REDACTED}", text)
+    text = replace_encoded(text, REDACTED)
     text = " ".join(text.split())
     return text if len(text) <= _MAX_MESSAGE else f"{text[:_MAX_MESSAGE]} ..."
 

@@ -1,9 +1,4 @@
-"""Read what a machine is: its disks, volumes and links, and its model, processors, memory, firmware and TPM.
-
-Source: Talos v1.10.9 to v1.14.0-rc.1, controllers/hardware/system.go, controllers/perf/perf.go and
-controllers/runtime/security_state.go. No resource names the firmware mode or the TPM, so they come from the files that
-Talos itself looks for (bootloader/sdboot/sdboot.go and internal/pkg/tpm/tpm_linux.go).
-"""
+"""Read what a machine is: its disks, volumes and links, and its model, processors, memory, firmware and TPM."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -173,7 +168,12 @@ class System:
 
 
 async def read_system(client: Client) -> System:
-    """Read the system. Raises TalosError."""
+    """Read the system. Raises TalosError.
+
+    Source: Talos v1.10.9 to v1.14.0-rc.1, controllers/hardware/system.go, controllers/perf/perf.go and
+    controllers/runtime/security_state.go. No resource names the firmware mode or the TPM, so they come from the files
+    that Talos itself looks for (bootloader/sdboot/sdboot.go and internal/pkg/tpm/tpm_linux.go).
+    """
     version = await client.version()
     board = await _read_board(client)
     sockets = (await read_specs(client, "hardware", "Processors.hardware", specs.ProcessorSpec)).values()

@@ -16,16 +16,21 @@ BOOTSTRAP_TOKEN = re.compile(r"\b([a-z0-9]{6})\.([a-z0-9]{16})\b")
 PEM_BLOCK = re.compile(r"-----BEGIN [^-]*-----.*?(?:-----END [^-]*-----|\Z)", re.DOTALL)
 PRIVATE_KEY = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(?:-----END(?: [A-Z0-9 ]*-----)?|\Z)", re.DOTALL)
 """A PEM block with a private key, even if the text ends before the block does."""
+CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
+"""A PEM certificate, which is public. The group is its base64."""
 URL_CREDENTIALS = r"https?://[^/@\s]+@|://[^/@\s:]+:[^/@\s]+@"
 """A regular expression for credentials in a URL."""
 SWITCHES = frozenset(("true", "false", "1", "0", "yes", "no", "on", "off", "enabled", "disabled", ""))
 """Lowercase texts that only turn something on or off. No credential is one of them, whatever its source was."""
+REDACTED = "[redacted]"
 
 _AGE_IDENTITY = "AGE-SECRET-KEY-"
 AGE_IDENTITY = re.compile(rf"{_AGE_IDENTITY}1[0-9A-Z]{{58}}")
-_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 _DIGEST = re.compile(r"\b[0-9a-f]{32,}\b")
 _ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
+_PEM_IN_BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
+_KEY_BODY = re.compile(r"[A-Za-z0-9+/]{64}")
+_KEY_LINE = re.compile(r"^(\s*)(?:[A-Za-z0-9+/]{64}|[A-Za-z0-9+/]{2,63}={1,2})$")  # a line of a PEM body
 
 _SECRET_WORD = r"(?<!by)pass(?:word|wd|phrase)?(?![a-z])|token|secret|(?:auth|api|private|access|secret)[-_.]?key"  # noqa: S105
 """The end of a name that is certain to be a secret's."""
@@ -190,7 +195,7 @@ def has_secret_object(text: str) -> bool:
 
 def without_certificates(text: str) -> str:
     """Return a text without its certificates, which are public although they are encoded like keys."""
-    return _CERTIFICATE.sub("", text)
+    return CERTIFICATE.sub("", text)
 
 
 def replace_encoded(text: str, replacement: str) -> str:
@@ -260,12 +265,6 @@ def _is_encoded(run: str) -> bool:
     return sum(left != right for left, right in pairwise(kinds)) > len(run) // 3
 
 
-REDACTED = "[redacted]"
-_BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
-_KEY_BODY = re.compile(r"[A-Za-z0-9+/]{64}")
-_KEY_LINE = re.compile(r"^(\s*)(?:[A-Za-z0-9+/]{64}|[A-Za-z0-9+/]{2,63}={1,2})$")  # a line of a PEM body
-
-
 def redact_keys(line: str) -> str:
     """Remove private keys from one line of a program's output, even if the line is from the middle of a key."""
     return _KEY_LINE.sub(rf"\g<1>{REDACTED}", redact_private_keys(line))
@@ -273,13 +272,15 @@ def redact_keys(line: str) -> str:
 
 def redact_private_keys(text: str) -> str:
     """Remove the private keys that begin in a text."""
-    return _BASE64.sub(lambda match: REDACTED if _is_private(match[0]) else match[0], PRIVATE_KEY.sub(REDACTED, text))
+    return _PEM_IN_BASE64.sub(
+        lambda match: REDACTED if _is_private(match[0]) else match[0], PRIVATE_KEY.sub(REDACTED, text)
+    )
 
 
 def has_private_key(text: str) -> bool:
     """Return whether a text has a whole private key or an age identity. A header alone, as in a manual, is none."""
     has_pem = any(_KEY_BODY.search(block) for block in PRIVATE_KEY.findall(text))
-    return has_pem or bool(AGE_IDENTITY.search(text)) or any(map(_is_private, _BASE64.findall(text)))
+    return has_pem or bool(AGE_IDENTITY.search(text)) or any(map(_is_private, _PEM_IN_BASE64.findall(text)))
 
 
 def _is_private(value: str) -> bool:

@@ -193,10 +193,12 @@ async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any] | U
     try:
         async with QUICK_PROBE.client_pool(credentials) as client_pool:
             api = await ready_api(client_pool, spec.control_planes, spec.control_planes[-1], QUICK_PROBE)
-            applying = Applier(api, inventory_name=ownership.SECRETS, dry_run=True)
+            applying = Applier(api, inventory_name=ownership.SECRETS_INVENTORY, dry_run=True)
             removed = await find_removed_secrets(spec, applying, client_pool)
             resolved = await applying.resolve({"": spec.objects}, removed)
-            untracked = resolved.keys() - await ownership.read(api, ownership.SECRETS)  # as in an older etcd snapshot
+            untracked = resolved.keys() - await ownership.read_inventory(
+                api, ownership.SECRETS_INVENTORY
+            )  # as in an older etcd snapshot
             drift = dict.fromkeys(map(str, untracked), "is not in the inventory") | _drift(await applying.run(resolved))
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
         return Unknown.from_error(error)

@@ -262,7 +262,10 @@ class Applier:
         if resource.namespaced:
             metadata["namespace"] = desired.reference.namespace
         if self._inventory_name:
-            metadata["annotations"] = {**metadata.get("annotations", {}), ownership.ANNOTATION: self._inventory_name}
+            metadata["annotations"] = {
+                **metadata.get("annotations", {}),
+                ownership.INVENTORY_ANNOTATION: self._inventory_name,
+            }
         return _encode_string_data({**desired.object, "metadata": metadata})
 
     async def _upgrade_managers(self, path: str, live: Object | None) -> bool:
@@ -333,5 +336,7 @@ def _content(live: Object) -> dict[str, Any]:
     volatile = ("annotations", "generation", "managedFields", "resourceVersion")
     metadata = {key: value for key, value in live["metadata"].items() if key not in volatile}
     annotations = live["metadata"].get("annotations") or {}
-    metadata["annotations"] = {key: value for key, value in annotations.items() if key != ownership.ANNOTATION}
+    metadata["annotations"] = {
+        key: value for key, value in annotations.items() if key != ownership.INVENTORY_ANNOTATION
+    }
     return {key: value for key, value in live.items() if key not in ("metadata", "status")} | {"metadata": metadata}

@@ -39,12 +39,12 @@ class DesiredManifests:
     @property
     def inventory_name(self) -> str:
         """The name of Talos's inventory, or an empty string if Talos keeps none."""
-        return ownership.NAME if self.prunes else ""
+        return ownership.TALOS_INVENTORY if self.prunes else ""
 
     @property
     def pruned_inventories(self) -> list[str]:
         """The inventories to prune. Secrets stay while manifests are staged, because the old workloads still run."""
-        return [name for name in (self.inventory_name, "" if self.staged else ownership.SECRETS) if name]
+        return [name for name in (self.inventory_name, "" if self.staged else ownership.SECRETS_INVENTORY) if name]
 
     def display_name(self, manifest: str) -> str:
         """Return a manifest's name for messages."""
@@ -108,7 +108,7 @@ def _missing_manifests(expected: Set[str], shown: Set[str], listed: Set[str]) ->
     return "" if listed - expected else "Talos's built-in manifests"
 
 
-_INVENTORIES = (ownership.NAME, ownership.SECRETS)
+_INVENTORIES = (ownership.TALOS_INVENTORY, ownership.SECRETS_INVENTORY)
 
 
 @dataclass(frozen=True)
@@ -137,10 +137,12 @@ class Released:
         references, listed = await locate(released), await locate(listing.manifests)
         # While a control plane lists an object, only its entry in the inventory keeps Talos from creating it again.
         unlisted = references - listed - secret_references(spec)
-        entries = set[Reference]().union(*[await ownership.read(api, name) for name in _INVENTORIES])
+        entries = set[Reference]().union(*[await ownership.read_inventory(api, name) for name in _INVENTORIES])
         return cls(others, references | (listed - await locate(others)), unlisted & entries)
 
     async def leave_inventories(self, api: Client) -> None:
         """Drop the objects from the inventories, or else `talosctl upgrade-k8s` would delete them."""
         for name in _INVENTORIES if self.inventoried else ():
-            await ownership.write(api, name, remove=self.inventoried & await ownership.read(api, name))
+            await ownership.write_inventory(
+                api, name, remove=self.inventoried & await ownership.read_inventory(api, name)
+            )

@@ -58,7 +58,9 @@ class Pruner:
             else:
                 result.deleted.append(reference)
         for name in self._inventories:
-            await ownership.write(self._client, name, remove={*unlisted} & await ownership.read(self._client, name))
+            await ownership.write_inventory(
+                self._client, name, remove={*unlisted} & await ownership.read_inventory(self._client, name)
+            )
         return result
 
     async def _delete(self, path: str, live: Object) -> str:
@@ -72,7 +74,7 @@ class Pruner:
         return ""
 
     async def _unlisted(self) -> list[Reference]:
-        entries = [await ownership.read(self._client, name) for name in self._inventories]
+        entries = [await ownership.read_inventory(self._client, name) for name in self._inventories]
         stale = set[Reference]().union(*entries) - self._desired
         return sorted(stale, key=lambda reference: (_LAST.get(reference.kind, 0), reference))
 

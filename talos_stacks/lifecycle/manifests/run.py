@@ -103,9 +103,13 @@ class _Sync:
         if self._listing.prunes:
             # Update the inventory first, so that an interrupted update leaves no untracked object.
             known = {item.reference for item in self._desired.values() if item.resource}
-            await ownership.move(api, known, source=ownership.SECRETS, target=ownership.NAME)
+            await ownership.move_entries(
+                api, known, source=ownership.SECRETS_INVENTORY, target=ownership.TALOS_INVENTORY
+            )
             # A control plane puts a Secret back into Talos's inventory for as long as its config has a copy.
-            await ownership.move(api, self._secrets, source=ownership.NAME, target=ownership.SECRETS)
+            await ownership.move_entries(
+                api, self._secrets, source=ownership.TALOS_INVENTORY, target=ownership.SECRETS_INVENTORY
+            )
         workloads = {reference: item for reference, item in self._desired.items() if controllers.is_workload(reference)}
         planned = await Applier(api, inventory_name=self._listing.inventory_name, dry_run=True).run(workloads)
         # The entries precede the changes, so that an interrupted sync loses none. But a webhook that rejects them must

@@ -35,13 +35,15 @@ async def write_secrets(secrets: Secrets, credentials: Credentials, report: Repo
 
     async def write(api: Client) -> str:
         nonlocal outcome, postponed, removed
-        applying = Applier(api, inventory_name=ownership.SECRETS)
+        applying = Applier(api, inventory_name=ownership.SECRETS_INVENTORY)
         try:
             removed = await find_removed_secrets(secrets, applying, client_pool)
         except TalosError as error:
             return error.message
         desired = await applying.resolve({"": secrets.objects}, removed)
-        await ownership.move(api, desired.keys(), source=ownership.NAME, target=ownership.SECRETS)
+        await ownership.move_entries(
+            api, desired.keys(), source=ownership.TALOS_INVENTORY, target=ownership.SECRETS_INVENTORY
+        )
         postponed = await _create_namespaces(api, secrets, desired.keys(), client_pool, wait_options)
         outcome = await applying.run({key: item for key, item in desired.items() if key not in postponed})
         for reference, verb in outcome.actions.items():

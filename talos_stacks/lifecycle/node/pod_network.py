@@ -77,16 +77,16 @@ class PodProbe:
         self.subjects = list(nodes.match({each.name: each.address for each in self._machines}, listed).values())
         probed = [*self.subjects, *_choose_reference([node for node in listed if node not in self.subjects])]
         if not self._has_begun:
-            await pods.delete_all(api)
+            await pods.delete_probes(api)
             self._has_begun = True
-        found = await pods.by_node(api)
-        self.pods = [(node, found.get(node.name) or await pods.create(api, node.name)) for node in probed]
+        found = await pods.probes_by_node(api)
+        self.pods = [(node, found.get(node.name) or await pods.create_probe(api, node.name)) for node in probed]
 
     async def connect(self) -> list[Connection]:
         """Connect to the pods that have an address. Skip the API servers that are down."""
 
         async def attempt(server: NodeRef, api: Client, node: Node, pod: Pod) -> Connection:
-            return Connection(server, node, await pods.connect(api, pod))
+            return Connection(server, node, await pods.connect_to_probe(api, pod))
 
         clients = await asyncio.gather(*(client_if_ready(self._client_pool, each) for each in self._control_planes))
         servers = zip(self._control_planes, clients, strict=True)
@@ -108,7 +108,7 @@ class PodProbe:
         subject = self._machines[-1]
         try:
             if self._has_begun:
-                await poll_api(self._client_pool, self._control_planes, subject, QUICK_PROBE, pods.delete_all)
+                await poll_api(self._client_pool, self._control_planes, subject, QUICK_PROBE, pods.delete_probes)
         except (NotReady, KubernetesError) as error:
             warn(report, f"{label(subject)}: cannot delete the probe pods in kube-system: {error}")
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from talos_stacks.core.secrets.formats import CERTIFICATE
 from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.storage import BrokenStreamError, SnapshotError
 
@@ -94,7 +95,7 @@ _TRUST_RECORD = re.compile(
 """The start of etcd's mvccpb.KeyValue: the key, two revisions, the version and the size of the value."""
 _MAX_RECORD = 128 * 1024
 _BATCH = 16 * _MAX_RECORD
-_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
+_CERTIFICATE = re.compile(CERTIFICATE.pattern.encode())
 
 
 @dataclass(frozen=True)

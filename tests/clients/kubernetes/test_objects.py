@@ -10,7 +10,7 @@ from talos_stacks.clients.kubernetes.dependents import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from tests.clients.kubernetes.store import Json, Store
 
-INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.NAME}"
+INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.TALOS_INVENTORY}"
 ROLE = Reference("ClusterRole", "", "system:coredns", "rbac.authorization.k8s.io")
 HELLO = Reference("ConfigMap", "default", "hello_there")
 
@@ -49,15 +49,15 @@ async def test_unknown_kind_has_no_resource() -> None:
 async def test_inventory_uses_talos_keys_and_keeps_other_entries() -> None:
     store = Store()
     async with store.client() as client:
-        await ownership.write(client, add=[ROLE, HELLO])
+        await ownership.write_inventory(client, add=[ROLE, HELLO])
         assert store.objects[INVENTORY]["data"] == {
             "_system__coredns_rbac.authorization.k8s.io_ClusterRole": "",
             "default_hello_there__ConfigMap": "",
         }
-        assert await ownership.read(client) == {ROLE, HELLO}
+        assert await ownership.read_inventory(client) == {ROLE, HELLO}
         store.objects[INVENTORY]["data"]["default_of-a-machine__Secret"] = ""
-        await ownership.write(client, remove=[ROLE])
-        assert await ownership.read(client) == {HELLO, Reference("Secret", "default", "of-a-machine")}
+        await ownership.write_inventory(client, remove=[ROLE])
+        assert await ownership.read_inventory(client) == {HELLO, Reference("Secret", "default", "of-a-machine")}
 
 
 def entry(manager: str, operation: str, *fields: str, **more: str) -> Json:

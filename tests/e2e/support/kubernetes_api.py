@@ -167,7 +167,7 @@ async def secrets_in(kubeconfig: str, namespace: str) -> dict[str, dict[str, Any
     """Return each Secret's UID and decoded data, and whether Talos's inventory lists it."""
     async with connect(kubeconfig) as client:
         items = (await client.get(f"/api/v1/namespaces/{namespace}/secrets"))["items"]
-        listed = set(map(str, await ownership.read(client)))
+        listed = set(map(str, await ownership.read_inventory(client)))
     return {
         item["metadata"]["name"]: {
             "uid": item["metadata"]["uid"],

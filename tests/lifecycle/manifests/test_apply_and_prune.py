@@ -15,7 +15,7 @@ from tests.clients.kubernetes.store import Json, Store
 CLAIM = "/api/v1/namespaces/web/persistentvolumeclaims/orders"
 MAPS = "/api/v1/namespaces/default/configmaps"
 WEB = "/apis/apps/v1/namespaces/default/deployments/web"
-INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.NAME}"
+INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.TALOS_INVENTORY}"
 
 
 def config_map(name: str, **data: str) -> Json:
@@ -28,14 +28,14 @@ def deployment(**spec: Any) -> Json:
 
 async def applied(store: Store, *objects: Json, dry_run: bool = False) -> Outcome:
     async with store.client() as client:
-        applying = Applier(client, inventory_name=ownership.NAME, dry_run=dry_run)
+        applying = Applier(client, inventory_name=ownership.TALOS_INVENTORY, dry_run=dry_run)
         return await applying.run(await applying.resolve({"99-own": objects}))
 
 
 async def pruned(store: Store, *entries: str, wanted: tuple[Reference, ...] = ()) -> PruneResult:
     store.put(INVENTORY, "ConfigMap", data=dict.fromkeys(entries, ""))
     async with store.client() as client:
-        return await Pruner(client, Objects(client), wanted, [ownership.NAME]).run()
+        return await Pruner(client, Objects(client), wanted, [ownership.TALOS_INVENTORY]).run()
 
 
 def by_name(results: dict[Reference, str]) -> dict[str, str]:
@@ -47,7 +47,9 @@ async def test_objects_are_created_in_dependency_order_and_annotated() -> None:
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "own"}}
     outcome = await applied(store, deployment(replicas=1), config_map("a", b="c"), namespace)
     assert [call.rpartition("/")[2] for call in store.calls] == ["own", "a", "web"]
-    assert store.objects[f"{MAPS}/a"]["metadata"]["annotations"] == {ownership.ANNOTATION: ownership.NAME}
+    assert store.objects[f"{MAPS}/a"]["metadata"]["annotations"] == {
+        ownership.INVENTORY_ANNOTATION: ownership.TALOS_INVENTORY
+    }
     assert set(outcome.changed.values()) == {"is missing"}
 
 
@@ -63,7 +65,7 @@ async def test_adding_the_inventory_annotation_is_not_a_change() -> None:
     store = Store()
     store.put(f"{MAPS}/a", "ConfigMap", apiVersion="v1", data={"b": "c"}, metadata={"namespace": "default"})
     assert (await applied(store, config_map("a", b="c"))).changed == {}
-    assert ownership.owner(store.objects[f"{MAPS}/a"]) == ownership.NAME
+    assert ownership.inventory_of(store.objects[f"{MAPS}/a"]) == ownership.TALOS_INVENTORY
 
 
 async def test_dry_run_reports_changes_without_writing() -> None:
@@ -76,7 +78,7 @@ async def test_taken_over_objects_are_skipped_and_the_rest_applied() -> None:
     store = Store()
     store.put(f"{MAPS}/theirs", "ConfigMap", "talos", "argocd-controller", data={"b": "theirs"})
     store.kept[f"{MAPS}/theirs"] = {".data.b": "argocd-controller"}
-    store.put(f"{MAPS}/of-flux", "ConfigMap", metadata={"annotations": {ownership.ANNOTATION: "flux"}})
+    store.put(f"{MAPS}/of-flux", "ConfigMap", metadata={"annotations": {ownership.INVENTORY_ANNOTATION: "flux"}})
     store.put(f"{MAPS}/ours", "ConfigMap", "talos", data={"b": "old"})
     objects = config_map("theirs", b="ours"), config_map("of-flux"), config_map("ours", b="new"), config_map("gone")
     outcome = await applied(store, *objects)

@@ -40,7 +40,7 @@ from tests.components.rollout.support import lab_topology
 from tests.docs.outputs import assert_documented
 
 MAPS = "/api/v1/namespaces/default/configmaps"
-INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.NAME}"
+INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.TALOS_INVENTORY}"
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "web", "labels": {"a": "b"}}}
 SECRET = "/api/v1/namespaces/web/secrets/key"
 NODES = "/api/v1/nodes"
@@ -166,7 +166,7 @@ async def test_first_sync_records_drift_instead_of_pruning(cluster: Cluster) -> 
 
 async def test_inventory_is_updated_before_objects_are_created(cluster: Cluster) -> None:
     await cluster.sync()
-    assert [call.rpartition("/")[2] for call in cluster.store.calls][:2] == [ownership.NAME, "own"]
+    assert [call.rpartition("/")[2] for call in cluster.store.calls][:2] == [ownership.TALOS_INVENTORY, "own"]
 
 
 async def test_unfetched_manifest_is_named_and_blocks_pruning(cluster: Cluster) -> None:
@@ -530,7 +530,10 @@ async def test_inline_secret_moves_over_while_the_old_config_still_runs(cluster:
         objects[INVENTORY]["data"]["web_key__Secret"] = ""  # as a control plane with the old config does
         assert await refresh.manifests(cluster.manifests, NO_CREDENTIALS) == {"drift": None}
         await cluster.sync()
-        assert objects[SECRET]["data"] == {"a": "new"} and ownership.owner(objects[SECRET]) == ownership.SECRETS
+        assert (
+            objects[SECRET]["data"] == {"a": "new"}
+            and ownership.inventory_of(objects[SECRET]) == ownership.SECRETS_INVENTORY
+        )
         assert "web_key__Secret" not in objects[INVENTORY]["data"]
 
 
@@ -548,7 +551,7 @@ async def test_secret_that_moves_into_a_patch_is_kept(cluster: Cluster) -> None:
     await write(cluster, NAMESPACE)
     cluster.secrets, cluster.control_planes["cp1"].lists["99-own"] = (), [secret("inline")]
     await cluster.sync()
-    assert ownership.owner(cluster.store.objects[SECRET]) == ownership.NAME
+    assert ownership.inventory_of(cluster.store.objects[SECRET]) == ownership.TALOS_INVENTORY
 
 
 async def test_secret_waits_for_the_namespace_of_a_staged_manifest_url(cluster: Cluster) -> None:
@@ -611,7 +614,7 @@ async def test_bootstrap_objects_enter_no_inventory_and_are_left_to_their_new_ow
     spec, objects = bootstrap_only(cluster, config_map("agent"), config_map("proxy")), cluster.store.objects
     await create_bootstrap_objects(spec, NO_CREDENTIALS, cluster.messages.append)
     assert cluster.store.calls == [f"PATCH {MAPS}/agent", f"PATCH {MAPS}/proxy"]
-    assert ownership.owner(objects[f"{MAPS}/agent"]) == ""
+    assert ownership.inventory_of(objects[f"{MAPS}/agent"]) == ""
     del objects[f"{MAPS}/proxy"]
     objects[f"{MAPS}/agent"]["metadata"] |= FLUX
     await create_bootstrap_objects(spec, NO_CREDENTIALS, cluster.messages.append)

@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.kubernetes.config_maps import read
+from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
 from talos_stacks.findings import Finding, FindingsError, Severity
 from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.migration.kubeadm.objects import read_texts
@@ -164,7 +164,7 @@ async def test_config_maps_of_pods_on_the_host_network_are_read() -> None:
     client = Client("https://192.0.2.1:6443", httpx.create_ssl_context())
     client._http = httpx.AsyncClient(transport=httpx.MockTransport(respond), base_url="https://192.0.2.1:6443")
     async with client:
-        assert wanted in await read(client, {"/apis/apps/v1/daemonsets": {}}, pytest.fail)
+        assert wanted in await read_kubeadm_objects(client, {"/apis/apps/v1/daemonsets": {}}, pytest.fail)
 
 
 def kube_vip(*, static: bool, **settings: str) -> Json:

@@ -274,7 +274,7 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
 
 async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
     """Apply one object, as the provider does."""
-    applier = Applier(client, inventory_name=ownership.NAME)
+    applier = Applier(client, inventory_name=ownership.TALOS_INVENTORY)
     return await applier.run(await applier.resolve({"99-own": [manifest]}))
 
 
@@ -369,11 +369,13 @@ async def test_talos_creates_bootstrap_manifests_and_inventory(cluster: Lab, cli
     assert session and "11-core-dns" in manifests(session)
 
     async def is_in_inventory() -> bool:
-        return Reference("Deployment", "kube-system", "coredns", "apps") in await ownership.read(client)
+        return Reference("Deployment", "kube-system", "coredns", "apps") in await ownership.read_inventory(client)
 
     await until(is_in_inventory, "CoreDNS is in the inventory")
     deployment = await client.get("/apis/apps/v1/namespaces/kube-system/deployments/coredns")
-    assert ownership.owner(deployment) == ownership.NAME and ownership.other_managers(deployment) == []
+    assert (
+        ownership.inventory_of(deployment) == ownership.TALOS_INVENTORY and ownership.other_managers(deployment) == []
+    )
 
 
 async def test_apply_removes_field_written_by_older_talos_and_is_idempotent(

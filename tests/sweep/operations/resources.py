@@ -181,8 +181,10 @@ def _list_manifest(memory):
 def sync_manifests(world):
     memory = populate(world, 1, 1)
     _list_manifest(memory)
-    obsolete = _object("ConfigMap", "obsolete", uid="1", annotations={ownership.ANNOTATION: ownership.NAME})
-    listing = _object("ConfigMap", ownership.NAME, namespace="kube-system")
+    obsolete = _object(
+        "ConfigMap", "obsolete", uid="1", annotations={ownership.INVENTORY_ANNOTATION: ownership.TALOS_INVENTORY}
+    )
+    listing = _object("ConfigMap", ownership.TALOS_INVENTORY, namespace="kube-system")
     managers = [{"manager": "talos", "operation": "Update", "apiVersion": "v1", "fieldsV1": {}}]
     memory.kubernetes.add("configmaps", _object("ConfigMap", "listed", managedFields=managers, resourceVersion="1"))
     memory.kubernetes.add("configmaps", obsolete, listing | {"data": {"default_obsolete__ConfigMap": ""}})

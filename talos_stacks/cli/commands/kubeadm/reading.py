@@ -6,7 +6,7 @@ from pathlib import Path
 
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError
-from talos_stacks.clients.kubernetes.config_maps import read
+from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
 from talos_stacks.clients.talos import CredentialsError, https
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.errors import CliError
@@ -76,7 +76,7 @@ def _server_url(kubeconfig: str) -> str:
 
 async def _query(client: Client, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
     async with client:
-        return tuple(from_api(await read(client, lists, print_progress)))
+        return tuple(from_api(await read_kubeadm_objects(client, lists, print_progress)))
 
 
 def collect_from_cluster(kubeconfig: Path) -> tuple[Object, ...]:
