@@ -89,7 +89,7 @@ def test_modules_have_no_import_cycle():
 def test_entry_scripts_import_only_the_program():
     """They are in no package, so import-linter does not read them."""
     assert dependencies(*files("__main__")) == {"pulumi", "talos_stacks"}
-    assert dependencies(*files("talos_stacks.cli.commands.new.project")) == {"talos_stacks"}
+    assert dependencies(*files("talos_stacks.project.template")) == {"talos_stacks"}
 
 
 def test_code_for_real_stacks_never_starts_the_simulator():

@@ -71,7 +71,7 @@ def test_link_of_an_earlier_release_is_left_to_the_update(tmp_path):
     (tmp_path / ".venv").symlink_to(sys.prefix)
     restore_environment(tmp_path)
     assert (tmp_path / ".venv").is_symlink()
-    assert plan_environment(tmp_path, requirements_change=False) is EnvironmentAction.LINK
+    assert plan_environment(tmp_path, {}, requirements_change=False) is EnvironmentAction.LINK
 
 
 def test_interrupted_creation_leaves_no_half_environment(tmp_path, monkeypatch):
@@ -95,7 +95,7 @@ def test_interrupted_creation_leaves_no_half_environment(tmp_path, monkeypatch):
 )
 def test_update_rebuilds_an_environment_whose_own_packages_hide_the_release(project, package, pins_change, action):
     (packages_of(project) / f"{package}.dist-info").mkdir()
-    assert plan_environment(project, requirements_change=pins_change) is action
+    assert plan_environment(project, {}, requirements_change=pins_change) is action
 
 
 def test_program_with_the_provider_on_its_path_is_a_project_by_its_stack_file(tmp_path):

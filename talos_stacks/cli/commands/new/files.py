@@ -7,6 +7,8 @@ from typing import Any
 
 from talos_stacks.cli.commands import schema
 from talos_stacks.cli.commands.new import requirements
+from talos_stacks.cli.commands.new.requirements import REQUIREMENTS_FILES
+from talos_stacks.cli.commands.update.changes import EXECUTABLES, INSTALLER, LAUNCHER
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
@@ -15,11 +17,6 @@ from talos_stacks.project import DATA, LOCK_FILE, PROJECT, TEMPLATE, install_pac
 from talos_stacks.project.lock import ProjectLock, digest
 from talos_stacks.project.manual import restore_manual, shipped_pages
 
-LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
-INSTALLER = "install_packages.py"
-REQUIREMENTS_FILES = (install_packages.HASHES, requirements.FILE)
-"""The files whose content depends on the source of the release and on the user's own requirements."""
-EXECUTABLES = (LAUNCHER, "pipelines/run")
 _VERSION_COMMENTS = {
     "talos": "change this line to upgrade Talos",
     "contract": "the config format; only `talos-stacks raise-contract` changes it",

@@ -27,6 +27,8 @@ from talos_stacks.project.install_packages import (
 )
 
 FILE = REQUIREMENTS
+REQUIREMENTS_FILES = (HASHES, FILE)
+"""The files whose content depends on the source of the release and on the user's own requirements."""
 LOCAL_NOTE = "# This path exists only on this machine. For other users and CI, use the URL of a release's wheel."
 UNKNOWN_NOTE = "# The source of this release is unknown. Enter the URL of its wheel, then run `talos-stacks update`."
 UNKNOWN_SOURCE = "file:///URL-OF-THE-RELEASE"

@@ -1,7 +1,6 @@
 """`talos-stacks update`: move a project to the installed release.
 
-``plan`` collects the changes from ``managed_files``, ``requirements``, ``patch_copies`` and ``environment``, and
-``impact`` renders their effect. Nothing is written until the user has seen the ``report``.
+``plan`` collects the changes and renders their effect. Nothing is written until the user has seen the ``report``.
 """
 
 import argparse
@@ -12,7 +11,7 @@ from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.update.changes import check_unchanged, commit, staged
 from talos_stacks.cli.commands.update.environment import EnvironmentAction, prepared_environment, switch_environment
 from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes, find_removed_commands
-from talos_stacks.cli.commands.update.plan import UpdatePlan, plan_update
+from talos_stacks.cli.commands.update.plan import apply_update, plan_update
 from talos_stacks.cli.commands.update.report import report_lines, section
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -55,52 +54,17 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Plan, report, confirm and apply the update."""
     folder = resolve_project(options)
-    _reject_checkout(folder)
     for finding in unguarded_workflows(folder):
         warn(str(finding))
     plan = plan_update(folder)
-    missing = list(find_missing_fixes(folder, plan.files))
-    removed = list(find_removed_commands(folder, plan.files))
-    if plan.is_empty and not (plan.conflicts or missing or removed):
+    if plan.is_empty and not (plan.conflicts or plan.missing_fixes or plan.removed_commands):
         print_result(f"{folder} is up to date with talos-stacks {plan.version}")
         return 0
-    lines = [
-        *report_lines(plan),
-        *section("your own files call commands that this release does not have:", map(str, removed)),
-        *section("security fixes that the update cannot make for you:", map(str, missing)),
-    ]
-    print_result("\n".join(lines))
+    print_result("\n".join(report_lines(plan)))
     if not (options.dry_run or plan.is_empty):
         confirm(options, f"\nThis updates {folder} to talos-stacks {plan.version}.", "update")
-        _apply(folder, plan)
+        apply_update(folder, plan, print_progress)
         print_result(
             f"updated to talos-stacks {plan.version}; review and commit the changes, then run `talos-stacks preview`"
         )
     return _CONFLICT if plan.conflicts else 0
-
-
-def _reject_checkout(folder: Path) -> None:
-    if re.search(rb'^name = "talos-stacks"', read_file(folder, "pyproject.toml") or b"", re.MULTILINE):
-        raise CliError(
-            f"{folder} is a checkout of talos-stacks itself; update it with `git pull`\n"
-            "to turn it into a project, copy Pulumi.yaml, the stack files and patches/ to a new folder and run "
-            "`talos-stacks update` there"
-        )
-
-
-def _apply(folder: Path, plan: UpdatePlan) -> None:
-    """Prepare everything that can fail, then switch .venv, then the files: an older release cannot read the result."""
-    with staged(folder, plan.files) as pairs:
-        pins, hashes = folder / requirements.FILE, folder / HASHES
-        updated = {target: temporary for temporary, target in pairs}
-        new_pins = updated.get(pins) or pins
-        new_hashes = updated.get(hashes, hashes if hashes.exists() else None)
-        if plan.environment is EnvironmentAction.REBUILD:
-            print_progress("building the new .venv")
-        with prepared_environment(folder, plan.environment, new_pins, new_hashes) as environment:
-            check_unchanged(folder, plan.files)
-            if environment is not None:
-                switch_environment(folder, environment)
-            elif plan.environment is EnvironmentAction.LINK:
-                read_installation(folder / ".venv")
-        commit(folder, pairs)

@@ -7,9 +7,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.commands.new.files import EXECUTABLES
 from talos_stacks.core.errors import CliError
 from talos_stacks.project.files import read_file
+
+LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
+INSTALLER = "install_packages.py"
+EXECUTABLES = (LAUNCHER, "pipelines/run")
 
 
 @dataclass(frozen=True)

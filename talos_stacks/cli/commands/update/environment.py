@@ -11,7 +11,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from enum import Enum
 from pathlib import Path
@@ -20,7 +20,6 @@ from talos_stacks.cli.commands.new.requirements import package_of, release_pins
 from talos_stacks.cli.project.environment import installation_of, reads_running_installation, runs_in_virtualenv
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
-from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.project import PACKAGE
 from talos_stacks.project.install_packages import install
 
@@ -37,7 +36,9 @@ class EnvironmentAction(Enum):
     REBUILD = f"rebuild .venv from requirements.txt, and keep the old one in {_BUILDS}/"
 
 
-def plan_environment(project: Path, *, requirements_change: bool) -> EnvironmentAction:
+def plan_environment(
+    project: Path, built_in_patches: Mapping[str, Path], *, requirements_change: bool
+) -> EnvironmentAction:
     """Return what .venv needs."""
     venv = project / _VENV
     target = Path(os.path.realpath(venv))
@@ -49,7 +50,9 @@ def plan_environment(project: Path, *, requirements_change: bool) -> Environment
         if requirements_change and _hides_pinned_packages(target):
             return EnvironmentAction.REBUILD
         return EnvironmentAction.KEEP if reads_running_installation(target) else EnvironmentAction.LINK
-    if target == Path(sys.prefix).resolve() or (not requirements_change and _has_this_release(target)):
+    if target == Path(sys.prefix).resolve() or (
+        not requirements_change and _has_this_release(target, built_in_patches)
+    ):
         return EnvironmentAction.KEEP
     return EnvironmentAction.REBUILD
 
@@ -60,11 +63,11 @@ def _hides_pinned_packages(environment: Path) -> bool:
     return not own.isdisjoint(map(package_of, release_pins()))
 
 
-def _has_this_release(environment: Path) -> bool:
+def _has_this_release(environment: Path, built_in_patches: Mapping[str, Path]) -> bool:
     """Compare the code, because builds from a Git URL share one version number."""
     expected = {path.relative_to(PACKAGE): path for path in PACKAGE.rglob("*.py")}
     expected.pop(Path("components.py"), None)  # only a checkout has it
-    expected |= {Path("data/patches", source): path for source, path in built_in_patches().items()}
+    expected |= {Path("data/patches", source): path for source, path in built_in_patches.items()}
     return any(
         all(
             (other / name).is_file() and (other / name).read_bytes() == path.read_bytes()

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 
 from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.new.files import INSTALLER, LAUNCHER, REQUIREMENTS_FILES
-from talos_stacks.cli.commands.update.changes import Changes, FileChange
+from talos_stacks.cli.commands.new.requirements import REQUIREMENTS_FILES
+from talos_stacks.cli.commands.update.changes import INSTALLER, LAUNCHER, Changes, FileChange
 from talos_stacks.cli.commands.update.requirements import merge_requirements
 from talos_stacks.cli.commands.update.workflow_copies import merge_workflow
 from talos_stacks.machinery import ConfigError

@@ -10,8 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.new.files import INSTALLER
-from talos_stacks.cli.commands.update.changes import FileChange
+from talos_stacks.cli.commands.update.changes import INSTALLER, FileChange
 from talos_stacks.cli.commands.update.managed_files import ALIASES
 from talos_stacks.findings import Finding, Location
 from talos_stacks.project import DATA

@@ -1,22 +1,34 @@
 """Plan an update: which files change, in which order, and what that does to the machine configs."""
 
+import re
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.new.files import REQUIREMENTS_FILES, project_files, release_lock
-from talos_stacks.cli.commands.update.changes import Changes, FileChange
-from talos_stacks.cli.commands.update.environment import EnvironmentAction, plan_environment
+from talos_stacks.cli.commands.new.files import project_files, release_lock
+from talos_stacks.cli.commands.new.requirements import REQUIREMENTS_FILES
+from talos_stacks.cli.commands.update.changes import Changes, FileChange, check_unchanged, commit, staged
+from talos_stacks.cli.commands.update.environment import (
+    EnvironmentAction,
+    plan_environment,
+    prepared_environment,
+    switch_environment,
+)
 from talos_stacks.cli.commands.update.impact import UpdateImpact, assess
 from talos_stacks.cli.commands.update.managed_files import ALIASES, plan_managed_files
+from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes, find_removed_commands
 from talos_stacks.cli.commands.update.patch_copies import plan_patch_copies
 from talos_stacks.cli.deployed.labs import is_lab_running
+from talos_stacks.cli.project.environment import read_installation
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.findings import join_names
-from talos_stacks.machineconfig.built_in import DISABLED, changed_since
+from talos_stacks.core.errors import CliError
+from talos_stacks.findings import Finding, join_names
+from talos_stacks.machineconfig.built_in import DISABLED, built_in_patches, changed_since
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project import LOCK_FILE, stack_names
 from talos_stacks.project.files import read_file
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
 from talos_stacks.project.lock import ProjectLock, digest, read_lock
 
 
@@ -32,6 +44,9 @@ class UpdatePlan:
     impact: UpdateImpact
     conflicts: list[str]
     """Why the copies of built-in patches stay in the project. Empty if they can be removed."""
+    removed_commands: Sequence[Finding] = ()
+    missing_fixes: Sequence[Finding] = ()
+    """Like ``removed_commands``, these are in the user's own lines, which the update cannot change."""
 
     @property
     def is_empty(self) -> bool:
@@ -41,6 +56,7 @@ class UpdatePlan:
 
 def plan_update(project: Path) -> UpdatePlan:
     """Plan the update of a project to the installed release. Writes nothing."""
+    _reject_checkout(project)
     release, old_lock, root = project_files(), read_lock(project), project / "patches"
     lock = release_lock(release)
     managed, patches = plan_managed_files(project, release, old_lock), plan_patch_copies(project, old_lock)
@@ -58,8 +74,44 @@ def plan_update(project: Path) -> UpdatePlan:
     notes = [*_version_notes(project, old_lock, lock), *managed.notes, *patches.notes]
     files = _in_safe_order(project, [*managed.files, *patches.files], converting, lock)
     requirements_change = any(file.name in REQUIREMENTS_FILES for file in files)
-    environment = plan_environment(project, requirements_change=requirements_change)
-    return UpdatePlan(lock.version, files, environment, notes, impact, conflicts)
+    environment = plan_environment(project, built_in_patches(), requirements_change=requirements_change)
+    return UpdatePlan(
+        version=lock.version,
+        files=files,
+        environment=environment,
+        notes=notes,
+        impact=impact,
+        conflicts=conflicts,
+        removed_commands=list(find_removed_commands(project, files)),
+        missing_fixes=list(find_missing_fixes(project, files)),
+    )
+
+
+def _reject_checkout(project: Path) -> None:
+    if re.search(rb'^name = "talos-stacks"', read_file(project, "pyproject.toml") or b"", re.MULTILINE):
+        raise CliError(
+            f"{project} is a checkout of talos-stacks itself; update it with `git pull`\n"
+            "to turn it into a project, copy Pulumi.yaml, the stack files and patches/ to a new folder and run "
+            "`talos-stacks update` there"
+        )
+
+
+def apply_update(project: Path, plan: UpdatePlan, report: Callable[[str], None]) -> None:
+    """Prepare everything that can fail, then switch .venv, then the files: an older release cannot read the result."""
+    with staged(project, plan.files) as pairs:
+        pins, hashes = project / REQUIREMENTS, project / HASHES
+        updated = {target: temporary for temporary, target in pairs}
+        new_pins = updated.get(pins) or pins
+        new_hashes = updated.get(hashes, hashes if hashes.exists() else None)
+        if plan.environment is EnvironmentAction.REBUILD:
+            report("building the new .venv")
+        with prepared_environment(project, plan.environment, new_pins, new_hashes) as environment:
+            check_unchanged(project, plan.files)
+            if environment is not None:
+                switch_environment(project, environment)
+            elif plan.environment is EnvironmentAction.LINK:
+                read_installation(project / ".venv")
+        commit(project, pairs)
 
 
 def _source(change: FileChange) -> str:

@@ -37,6 +37,8 @@ def report_lines(plan: UpdatePlan) -> Iterator[str]:
     if plan.conflicts:
         yield "  fix them, or undo your changes to the copies, then run the update again"
         yield "  a copy that is deleted instead disables its built-in patch"
+    yield from section("your own files call commands that this release does not have:", map(str, plan.removed_commands))
+    yield from section("security fixes that the update cannot make for you:", map(str, plan.missing_fixes))
 
 
 def _file_lines(change: FileChange) -> Iterator[str]:
