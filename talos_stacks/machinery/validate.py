@@ -16,7 +16,7 @@ from talos_stacks.machinery.releases.talos_features import checks_kubernetes_ver
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
 
-_CHECK_MODULES = (volumes, volumes, network, network, network, system, system, system, kubernetes, trust)
+_CHECK_MODULES = (volumes, network, system, kubernetes, trust)
 _CHECKS = {kind: check for module in _CHECK_MODULES for kind, check in module.CHECKS.items()}
 _WITH_IMAGES = (
     "KubeAPIServerConfig",

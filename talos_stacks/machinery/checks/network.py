@@ -183,24 +183,6 @@ def _check_probe(values: Values, target: str, problems: Problems) -> None:
     check_not_negative(values, problems, "timeout", "interval", "failureThreshold")
 
 
-CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "HostnameConfig": check_hostname,
-    "Layer2VIPConfig": check_vip,
-    "HCloudVIPConfig": check_hcloud_vip,
-    "StaticHostConfig": check_static_host,
-    "TimeSyncConfig": check_time_sync,
-    "ResolverConfig": check_resolver,
-    "DHCPv4Config": check_dhcp,
-    "DHCPv6Config": check_dhcp,
-    "KubeSpanConfig": check_kubespan_config,
-    "NetworkRuleConfig": check_network_rule,
-    "BlackholeRouteConfig": check_blackhole,
-    "RoutingRuleConfig": check_routing_rule,
-    "TCPProbeConfig": check_tcp_probe,
-    "HTTPProbeConfig": check_http_probe,
-}
-
-
 _LINK_NAME_LENGTH = 15
 _RESERVED_TABLES = ("unspec", "default", "main", "local")
 
@@ -285,20 +267,6 @@ def check_alias(values: Values, problems: Problems) -> None:
     check_match(get(values, "selector", "match"), "selector.match", LINK, problems)
 
 
-LINK_CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "LinkConfig": check_link,
-    "DummyLinkConfig": check_link,
-    "BridgeConfig": check_link,
-    "BondConfig": check_bond_config,
-    "VLANConfig": check_vlan,
-    "VRFConfig": check_vrf,
-    "WireguardConfig": check_wireguard,
-    "VethConfig": check_veth,
-    "LinkAliasConfig": check_alias,
-    "EthernetConfig": require_name,
-}
-
-
 def check_bgp(values: Values, problems: Problems) -> None:
     """Check a BGPInstanceConfig."""
     for key in ("name", "localASN"):
@@ -355,4 +323,30 @@ def _is_subnet(prefix: str) -> bool:
         return False
 
 
-ROUTING_CHECKS: dict[str, Callable[[Values, Problems], None]] = {"BGPInstanceConfig": check_bgp}
+CHECKS: dict[str, Callable[[Values, Problems], None]] = {
+    "HostnameConfig": check_hostname,
+    "Layer2VIPConfig": check_vip,
+    "HCloudVIPConfig": check_hcloud_vip,
+    "StaticHostConfig": check_static_host,
+    "TimeSyncConfig": check_time_sync,
+    "ResolverConfig": check_resolver,
+    "DHCPv4Config": check_dhcp,
+    "DHCPv6Config": check_dhcp,
+    "KubeSpanConfig": check_kubespan_config,
+    "NetworkRuleConfig": check_network_rule,
+    "BlackholeRouteConfig": check_blackhole,
+    "RoutingRuleConfig": check_routing_rule,
+    "TCPProbeConfig": check_tcp_probe,
+    "HTTPProbeConfig": check_http_probe,
+    "LinkConfig": check_link,
+    "DummyLinkConfig": check_link,
+    "BridgeConfig": check_link,
+    "BondConfig": check_bond_config,
+    "VLANConfig": check_vlan,
+    "VRFConfig": check_vrf,
+    "WireguardConfig": check_wireguard,
+    "VethConfig": check_veth,
+    "LinkAliasConfig": check_alias,
+    "EthernetConfig": require_name,
+    "BGPInstanceConfig": check_bgp,
+}

@@ -169,21 +169,6 @@ def _matches_nothing(pattern: str) -> bool:
     return not re.search("[.:]", registry) and registry.lower() != "localhost"
 
 
-CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "RegistryMirrorConfig": check_registry_mirror,
-    "RegistryAuthConfig": check_registry_auth,
-    "RegistryTLSConfig": check_registry_tls,
-    "ExtensionServiceConfig": check_extension_service,
-    "EnvironmentConfig": check_environment,
-    "EventSinkConfig": check_event_sink,
-    "KmsgLogConfig": check_kmsg_log,
-    "OOMConfig": check_oom,
-    "WatchdogTimerConfig": check_watchdog,
-    "SideroLinkConfig": check_siderolink,
-    "ImageVerificationConfig": check_image_verification,
-}
-
-
 _MANAGED_FILES = re.compile(
     r"resolv\.conf|hosts|machine-id|extensions\.yaml|localtime|os-release|xattr\.conf"
     r"|(apparmor(\.d)?|ca-certificates|cni|cri|iscsi|kubernetes|lvm|nvme|pki|selinux|ssl)(/.*)?"
@@ -211,15 +196,6 @@ def check_unattended_install(values: Values, problems: Problems) -> None:
         problems.warn("installer.image", "is missing; only Image Factory boot images can install without it")
     match = get(values, "provisioning", "diskSelector", "match")
     check_match(match, "provisioning.diskSelector.match", DISK, problems)
-
-
-HOST_CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "EtcFileConfig": check_etc_file,
-    "KernelModuleConfig": require_fields("name"),
-    "SysctlConfig": check_kernel_parameters,
-    "SysfsConfig": check_kernel_parameters,
-    "UnattendedInstallConfig": check_unattended_install,
-}
 
 
 _NAME_LENGTH = 63
@@ -347,7 +323,23 @@ def check_base_runtime_spec(values: Values, problems: Problems) -> None:
     check_runtime_spec(values.get("overrides"), problems.nested("overrides"))
 
 
-CONTAINER_CHECKS: dict[str, Callable[[Values, Problems], None]] = {
+CHECKS: dict[str, Callable[[Values, Problems], None]] = {
+    "RegistryMirrorConfig": check_registry_mirror,
+    "RegistryAuthConfig": check_registry_auth,
+    "RegistryTLSConfig": check_registry_tls,
+    "ExtensionServiceConfig": check_extension_service,
+    "EnvironmentConfig": check_environment,
+    "EventSinkConfig": check_event_sink,
+    "KmsgLogConfig": check_kmsg_log,
+    "OOMConfig": check_oom,
+    "WatchdogTimerConfig": check_watchdog,
+    "SideroLinkConfig": check_siderolink,
+    "ImageVerificationConfig": check_image_verification,
+    "EtcFileConfig": check_etc_file,
+    "KernelModuleConfig": require_fields("name"),
+    "SysctlConfig": check_kernel_parameters,
+    "SysfsConfig": check_kernel_parameters,
+    "UnattendedInstallConfig": check_unattended_install,
     "ContainerConfig": check_container,
     "CRICustomizationConfig": check_cri_customization,
     "CRIBaseRuntimeSpecConfig": check_base_runtime_spec,

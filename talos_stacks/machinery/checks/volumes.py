@@ -180,19 +180,6 @@ def check_zswap(values: Values, problems: Problems) -> None:
         problems.error("maxPoolPercent", "must be from 0 to 100")
 
 
-CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "VolumeConfig": check_system_volume,
-    "UserVolumeConfig": check_user_volume,
-    "RawVolumeConfig": check_raw_volume,
-    "SwapVolumeConfig": check_raw_volume,
-    "ExistingVolumeConfig": check_existing_volume,
-    "ExternalVolumeConfig": check_external_volume,
-    "ZswapConfig": check_zswap,
-    "FilesystemTrimConfig": check_trim,
-    "FilesystemScrubConfig": check_scrub,
-}
-
-
 _LVM_NAME_LENGTH = 63
 _ARRAY_NAME_LENGTH = 32
 # For each field, the logical volume types that support it and its minimum value.
@@ -241,7 +228,16 @@ def check_logical_volume(values: Values, problems: Problems) -> None:
         problems.error("provisioning.minSize", "is greater than maxSize")
 
 
-STORAGE_CHECKS: dict[str, Callable[[Values, Problems], None]] = {
+CHECKS: dict[str, Callable[[Values, Problems], None]] = {
+    "VolumeConfig": check_system_volume,
+    "UserVolumeConfig": check_user_volume,
+    "RawVolumeConfig": check_raw_volume,
+    "SwapVolumeConfig": check_raw_volume,
+    "ExistingVolumeConfig": check_existing_volume,
+    "ExternalVolumeConfig": check_external_volume,
+    "ZswapConfig": check_zswap,
+    "FilesystemTrimConfig": check_trim,
+    "FilesystemScrubConfig": check_scrub,
     "LVMVolumeGroupConfig": check_volume_group,
     "LVMLogicalVolumeConfig": check_logical_volume,
     "RAIDArrayConfig": check_raid_array,
