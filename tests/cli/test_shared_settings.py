@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.engine.saved_plans import digest_files
 from talos_stacks.simulator.lab.history import digest_inputs
@@ -58,7 +58,7 @@ def test_raise_changes_only_its_own_stack(run: Run, checkout: Path, shared: Path
 
 def test_rotation_keeps_the_other_inherited_recipients(checkout: Path, shared: Path) -> None:
     shared.write_text("backup: { recipients: [old, other], to: backups }")
-    backend.set_value(read("lab", checkout), "backup.recipients[0]", "new")
+    set_cluster_value(read("lab", checkout), "backup.recipients[0]", "new")
     assert read("lab", checkout).cluster["backup"] == {"recipients": ["new", "other"], "to": "backups"}
     assert "old" in shared.read_text()
 

@@ -10,7 +10,7 @@ import pytest
 
 from talos_stacks.cli.commands.recover import rebuild
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed.pulumi import pulumi_stack
+from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError

@@ -83,8 +83,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Unprotect everything but a foundation's database and buckets, then run an intended `pulumi destroy`."""
-    with backend.as_cli_error():
-        _destroy(deployed_stack(options), options)
+    _destroy(deployed_stack(options), options)
     return 0
 
 
@@ -93,7 +92,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     checks.reject_migration(topology)
     ask_for_passphrase(stack.name, stack.folder)
     _recover_abandoned_run(stack, options)
-    target = pulumi.pulumi_stack(stack)
+    target = backend.pulumi_stack(stack)
     for action in store_credentials(target):
         print_progress(f"==> {action}")
     exported = backend.decrypted_resources(stack)
@@ -174,7 +173,7 @@ def _recover_abandoned_run(stack: StackFile, options: argparse.Namespace) -> Non
 
     The platform finishes an abandoned deletion, and the provider of Proxmox VE fails to delete a VM that is gone.
     """
-    target = pulumi.pulumi_stack(stack)
+    target = backend.pulumi_stack(stack)
     operations = pending_operations(target)
     if not operations:
         return

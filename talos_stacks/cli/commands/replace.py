@@ -5,7 +5,7 @@ import argparse
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
-from talos_stacks.cli.deployed import pulumi
+from talos_stacks.cli.deployed import backend, pulumi
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.program_topology import with_program_topology
@@ -55,7 +55,7 @@ def run(options: argparse.Namespace) -> int:
     stack, node = selected_stack(options), options.node
     environment = power_cycle_environment(stack, [node] if options.power_cycle else [])
     state = open_stack(stack, yes=options.yes, may_create=False)
-    marker = ReplacementMarker(pulumi.pulumi_stack(stack), node)
+    marker = ReplacementMarker(backend.pulumi_stack(stack), node)
     unfinished_since = marker.unfinished_since()
     if unfinished_since is None:  # Otherwise the replacement may have deleted all that the node had in the state.
         _require_in_state(stack, state, node)

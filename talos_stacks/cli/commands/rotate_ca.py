@@ -7,13 +7,14 @@ from pathlib import Path
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
-from talos_stacks.cli.deployed import backend, state
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.labs import pulumi_config_file, resume_command
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
@@ -69,7 +70,7 @@ def rotate(options: argparse.Namespace, kind: str) -> int:
         else:
             path, file = f"secrets.rotations.{kind}", pulumi_config_file(stack)
             original = file.read_bytes()
-            backend.set_value(stack, path, completed[kind] + 1)
+            set_cluster_value(stack, path, completed[kind] + 1)
             unless_confirmed.callback(_undo_increment, file, original, file.read_bytes())
             location = f"{file.name}; commit that change"
             if file != stack.path:

@@ -4,13 +4,12 @@ Secrets pass through pipes and stay in memory. They never appear in an argument,
 """
 
 import json
-import os
 import shutil
 import subprocess
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from talos_stacks.cli.deployed import labs
 from talos_stacks.cli.output.terminal import print_progress
@@ -18,7 +17,6 @@ from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_errors
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.launcher import Result
 from talos_stacks.engine.passphrase import (
     PASSPHRASE,
@@ -28,14 +26,10 @@ from talos_stacks.engine.passphrase import (
     reject_new_empty_passphrase,
 )
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud, parse_json, project_folder, run_pulumi
-from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool, find_tool
+from talos_stacks.engine.tools import PULUMI, ensure_tool, find_tool
 from talos_stacks.engine.tools.sources import requires_pinned_pulumi
-from talos_stacks.findings import parse_path
 from talos_stacks.project import PROJECT
 from talos_stacks.state import Resource
-
-if TYPE_CHECKING:
-    from talos_stacks.cli.project.stackfile import StackFile
 
 Resources = Sequence[Resource]
 _TIMEOUT_SECONDS = 300.0
@@ -64,15 +58,6 @@ _KNOWN_ERRORS = {
 
 class MissingStackError(CliError):
     """The backend has no such stack."""
-
-
-@contextmanager
-def as_cli_error() -> Iterator[None]:
-    """Raise a PulumiError of the block as CliError."""
-    try:
-        yield
-    except PulumiError as error:
-        raise CliError(str(error)) from None
 
 
 def resources(stack: StackRef) -> Resources:
@@ -127,7 +112,7 @@ def require_secret_storage(stack: StackRef) -> None:
     if login.stdout:
         try:
             _require_usable_key(stack)
-        except (CliError, PulumiError) as error:
+        except CliError as error:
             raise CliError(f"nothing was written: {error}") from None
 
 
@@ -158,10 +143,7 @@ def create_stack(stack: StackRef) -> None:
     if elsewhere := stack_errors.explain_other_organization(target):
         raise CliError(elsewhere)
     ask_for_passphrase(stack.name, stack.folder)
-    try:
-        reject_new_empty_passphrase(target, target.setting("secretsprovider"))
-    except PulumiError as error:
-        raise CliError(str(error)) from None
+    reject_new_empty_passphrase(target, target.setting("secretsprovider"))
     _run(target.executable, stack, "stack", "select", "--create", *target.creation_options())
 
 
@@ -173,19 +155,9 @@ def set_secret(stack: StackRef, key: str, value: str) -> None:
     _run(pulumi_executable(), stack, "config", "set", "--secret", "--raw", f"{PROJECT}:{key}", stdin=value)
 
 
-def set_value(stack: "StackFile", path: str, value: int | str) -> None:
-    """Set a value in a stack's topology. ``path`` is relative to the ``cluster`` key."""
-    from talos_stacks.cli.project.editing import save_value  # these are slow to import, and rarely needed
-    from talos_stacks.cli.project.stackfile import LAB_COPIES_VARIABLE, read
-    from talos_stacks.topology.stackfile import settings_files
-
-    if stack.is_stored:
-        raise CliError(f"the program holds the topology, so set {path} to {value} there, and run `talos-stacks up`")
-    # Pulumi does not know the inherited values, except in the lab's copy of the file.
-    if len(settings_files(stack.name, stack.folder)) > 1 and not os.environ.get(LAB_COPIES_VARIABLE):
-        save_value(read(stack.name, stack.folder), parse_path(path), value)
-        return
-    _run(pulumi_executable(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
+def set_value(stack: StackRef, path: str, value: int | str) -> None:
+    """Set a value in a stack's config."""
+    _run(pulumi_executable(), stack, "config", "set", "--path", f"{PROJECT}:{path}", str(value))
 
 
 def remove_secret(stack: StackRef, key: str) -> None:
@@ -200,10 +172,12 @@ def rename_resource(stack: StackRef, urn: str, name: str) -> None:
 
 def pulumi_executable() -> Path:
     """Return the path of the Pulumi CLI, and build it first if necessary."""
-    try:
-        return ensure_tool(PULUMI, print_progress)
-    except ToolError as error:
-        raise CliError(str(error)) from None
+    return ensure_tool(PULUMI, print_progress)
+
+
+def pulumi_stack(stack: StackRef) -> PulumiStack:
+    """Return the Pulumi stack of a stack file."""
+    return PulumiStack(pulumi_executable(), qualify(stack.name), stack.folder)
 
 
 def is_updating(stack: StackRef) -> bool:

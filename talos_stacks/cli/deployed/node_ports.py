@@ -52,17 +52,15 @@ def reaching_nodes(stack: StackFile, topology: Topology) -> Iterator[None]:
     if not has_closed_ports(topology):
         yield
         return
-    from talos_stacks.cli.deployed.backend import as_cli_error
-    from talos_stacks.cli.deployed.pulumi import pulumi_stack
-    from talos_stacks.engine.errors import PulumiError
+    from talos_stacks.cli.deployed.backend import pulumi_stack
     from talos_stacks.engine.ports.port_access import open_ports
     from talos_stacks.engine.ports.port_forwards import Purpose
 
     ask_for_passphrase(stack.name, stack.folder)
-    with as_cli_error(), ExitStack() as cleanup:
+    with ExitStack() as cleanup:
         try:
             cleanup.enter_context(open_ports(pulumi_stack(stack), Purpose.COMMAND))
-        except (CliError, PulumiError) as error:
+        except CliError as error:
             problem = f"platform.talosApi.open: during-up: cannot open the ports to the nodes of {stack.name}: {error}"
             if not asyncio.run(_is_any_port_open(topology)):
                 raise CliError(

@@ -7,7 +7,6 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.stack_state import StackState
@@ -53,7 +52,7 @@ class CommandLock:
             name = context.stack.name
             print_progress(f"warning: only Pulumi can take this backend's lock; make sure that {name} has no update")
             return
-        with self._unless_optional(), as_cli_error():
+        with self._unless_optional():
             remove_killed_command_locks(self._target)
             require_unlocked(self._target, consequence)
 
@@ -69,12 +68,12 @@ class CommandLock:
         cluster = hashlib.sha256(self._context.credentials.ca).hexdigest()[:16]
         waiting = f"waiting for another command on {self._context.topology.name} to finish"
         local_lock = Path(tempfile.gettempdir(), f"talos-stacks-{cluster}.reboot")
-        with locks.hold(local_lock, lambda: print_progress(waiting)), as_cli_error(), ExitStack() as held:
+        with locks.hold(local_lock, lambda: print_progress(waiting)), ExitStack() as held:
             yield self._take_stack_lock(held)
 
     def _take_stack_lock(self, held: ExitStack) -> Callable[[], None]:
         if self._target:
-            with self._unless_optional(), as_cli_error():
+            with self._unless_optional():
                 return held.enter_context(hold_stack_lock(self._target, self._consequence))
         return lambda: None
 

@@ -1,12 +1,12 @@
 """Start the Pulumi commands that may change a stack, with the checks and the open ports that they need."""
 
 import os
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
-from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
-from talos_stacks.cli.deployed.update import PULUMI_WRAPPER
+from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.environment import qualify
@@ -20,16 +20,13 @@ from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access, port_forwards
 from talos_stacks.engine.ports.port_forwards import Purpose
-from talos_stacks.engine.stack import PulumiStack, prepare_launch
+from talos_stacks.engine.stack import prepare_launch
 from talos_stacks.topology.node_ranges import mapping
 
+PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.engine")
+"""Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
 _NO_VARIABLES: Mapping[str, str] = {}
 _CONFIG_FLAGS = frozenset({"-c", "--config", "--config-file"})
-
-
-def pulumi_stack(stack: StackFile) -> PulumiStack:
-    """Return the Pulumi stack of a stack file."""
-    return PulumiStack(pulumi_executable(), qualify(stack.name), stack.folder)
 
 
 def run(
@@ -40,8 +37,7 @@ def run(
     Without a ``runner``, Pulumi writes to the terminal itself.
     """
     launch = _prepare(stack, [*arguments, "--stack", qualify(stack.name)], environment)
-    with as_cli_error():
-        require_unlocked(pulumi_stack(stack))
+    require_unlocked(pulumi_stack(stack))
     runner = runner or Launch.run
     code = port_access.run_with_open_ports(launch, runner) if arguments[0] in NODE_COMMANDS else runner(launch)
     if code:
@@ -53,9 +49,8 @@ def run(
 def _prepare(stack: StackFile, arguments: Sequence[str], environment: Mapping[str, str]) -> Launch:
     target = pulumi_stack(stack)
     variables = {**os.environ, **environment}
-    with as_cli_error():
-        target.require_safe_start(arguments, variables)
-        return prepare_launch(target.executable, arguments, stack.folder, variables)
+    target.require_safe_start(arguments, variables)
+    return prepare_launch(target.executable, arguments, stack.folder, variables)
 
 
 def prepare_update(stack: StackFile, options: Sequence[str], environment: Mapping[str, str]) -> Launch:
@@ -72,9 +67,7 @@ def prepare_update(stack: StackFile, options: Sequence[str], environment: Mappin
 def migrate_state(stack: StackFile) -> None:
     """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
     target = pulumi_stack(stack)
-    with as_cli_error():
-        is_due = bool(migrations.pending_changes(target))
-    if is_due:
+    if migrations.pending_changes(target):
         print_progress("==> running the state migrations first; no node is changed")
         try:
             migrations.migrate(target)
@@ -105,7 +98,7 @@ def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterat
         return
     ask_for_passphrase(stack.name, stack.folder)
     purpose = Purpose.PREVIEW if is_update else Purpose.REPAIR
-    with as_cli_error(), port_access.open_ports(pulumi_stack(stack), purpose) as resetting:
+    with port_access.open_ports(pulumi_stack(stack), purpose) as resetting:
         yield resetting
 
 

@@ -4,7 +4,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
+from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
@@ -26,9 +26,8 @@ class StackState:
     def resources(self) -> StateIndex:
         """Return the resources, with their secrets encrypted. Raises CliError."""
         if self._resources is None:
-            with as_cli_error():
-                target = PulumiStack(pulumi_executable(), self._stack.name, self._stack.folder)
-                self._resources = StateIndex.of_deployment(target.deployment())
+            target = PulumiStack(pulumi_executable(), self._stack.name, self._stack.folder)
+            self._resources = StateIndex.of_deployment(target.deployment())
         return self._resources
 
     def deployed_stack(self) -> StackFile:

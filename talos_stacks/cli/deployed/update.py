@@ -2,7 +2,6 @@
 
 import os
 import signal
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -22,8 +21,6 @@ from talos_stacks.engine.launcher import Launch, shell_code
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan
 from talos_stacks.state.report import ProgramReport, ReportError, ReportFile, report_file
 
-PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.engine")
-"""Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
 _KEPT_LOGS = 20
 _STOPPING = "Stopping; wait while Pulumi saves the state. Press Ctrl-C again to stop at once."
 _ABANDONING = "Stopping at once; the next update will recover the stack."

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from talos_stacks.core.errors import CliError
 from talos_stacks.engine.launcher import FEWER_COLLECTIONS
 from talos_stacks.engine.locks import hold
 
@@ -102,7 +103,7 @@ _PARALLEL_DOWNLOADS = {"GOMAXPROCS": "16"}
 _STALE_PACKAGES = "{{if .Stale}}stale\t{{.ImportPath}}\t{{.Dir}}{{range .GoFiles}}\t{{.}}{{end}}{{end}}"
 
 
-class ToolError(Exception):
+class ToolError(CliError):
     """A tool is missing and cannot be provided. The message includes the fix."""
 
 

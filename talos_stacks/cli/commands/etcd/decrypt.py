@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import BinaryIO
 
-from talos_stacks.cli.deployed import backend, pulumi, state
+from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
@@ -75,7 +75,7 @@ def _own_identities(stack: StackFile, topology: Topology, beside: SnapshotStorag
     yield OwnKeys(source.etcd_ca if source else None, config.get(SNAPSHOT_IDENTITY_KEY, "")).identity
     if deployed := state.read_if_available(stack):
         yield OwnKeys(deployed.bundle.etcd).identity
-    for bundle in read_kept_secrets(pulumi.pulumi_stack(stack), beside):
+    for bundle in read_kept_secrets(backend.pulumi_stack(stack), beside):
         yield OwnKeys(bundle.etcd).identity
 
 

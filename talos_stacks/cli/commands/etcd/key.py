@@ -7,6 +7,7 @@ from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.project import is_simulated
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
@@ -55,7 +56,7 @@ def run(options: argparse.Namespace) -> int:
     )
     for index, configured in enumerate(recipients):
         if options.rotate and configured in older:
-            backend.set_value(stack, f"backup.recipients[{index}]", recipient)
+            set_cluster_value(stack, f"backup.recipients[{index}]", recipient)
             print_progress(f"backup.recipients[{index}] is now the new key; older snapshots can still be decrypted")
     print_result(recipient)
     return 0

@@ -10,7 +10,7 @@ from talos_stacks.cli.options import Parsers, add_command, add_stack_option, res
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import replace_file
-from talos_stacks.engine.tools import HELM, ToolError, ensure_tool
+from talos_stacks.engine.tools import HELM, ensure_tool
 from talos_stacks.machineconfig.helm.rendering import Helm
 
 _ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a preview
@@ -43,10 +43,7 @@ def run(options: argparse.Namespace) -> int:
     outdated = {stack: names for stack in stacks if (names := stack.outdated())}
     texts: dict[Path, str] = {}
     if outdated:
-        try:
-            program = ensure_tool(HELM, print_progress)
-        except ToolError as error:
-            raise CliError(str(error)) from None
+        program = ensure_tool(HELM, print_progress)
         with TemporaryDirectory(prefix="talos-stacks-") as temporary:
             for number, (stack, names) in enumerate(outdated.items()):
                 scratch = Path(temporary) / str(number)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
+from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
@@ -17,8 +17,7 @@ from talos_stacks.state import StateIndex
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
     """Run one preview with exactly these additional Pulumi options and variables."""
-    with as_cli_error():
-        return preview.run_preview(_target(stack), options, environment or {})
+    return preview.run_preview(_target(stack), options, environment or {})
 
 
 def preview_update(
@@ -26,10 +25,9 @@ def preview_update(
 ) -> PulumiPreview:
     """Preview an update with the refresh that it needs. With ``may_write``, each refresh is announced."""
     announce = print_result if may_write else None
-    with as_cli_error():
-        return update_preview.preview_update(
-            _target(stack), options, environment or {}, may_write=may_write, announce=announce
-        )
+    return update_preview.preview_update(
+        _target(stack), options, environment or {}, may_write=may_write, announce=announce
+    )
 
 
 @contextmanager
@@ -42,7 +40,7 @@ def saving_plan(stack: StackFile, file: Path) -> Iterator[tuple[StateIndex, Pulu
         with suppress(CliError):  # The preview reports a node that it cannot query.
             wait_for_unfinished_nodes(stack)
 
-    with as_cli_error(), saved_plans.saving_plan(_target(stack), file, wait_for_nodes) as planned:
+    with saved_plans.saving_plan(_target(stack), file, wait_for_nodes) as planned:
         yield planned
 
 

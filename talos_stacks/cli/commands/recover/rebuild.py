@@ -8,7 +8,6 @@ from talos_stacks.cli.commands.up.planning import UpdateRequest, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.deployed import backend, state
-from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.deployed.cluster_context import desired_machines, load_topology
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.running_configs import read_talosconfig
@@ -39,8 +38,7 @@ def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
     """Rebuild the state, or resume that, and return the exit code. Raises CliError."""
     stack, credentials = selected_stack(options), read_talosconfig(options.talosconfig)
     topology, deployment = load_topology(stack), _readable_deployment(stack, target)
-    with as_cli_error():
-        target.reject_newer_state(deployment or {})
+    target.reject_newer_state(deployment or {})
     if StateIndex.of_deployment(deployment or {}).cluster.only(tokens.KUBECONFIG):
         if not stack.is_missing(RECOVERED_SECRETS_KEY):
             backend.remove_secret(stack, RECOVERED_SECRETS_KEY)
@@ -50,17 +48,15 @@ def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
         raise CliError(f"{stack.path.name} has a foundation, which cannot be imported; see {MANUAL}#virtual-machines")
     _require_subnet_of_forwards(stack, topology)
     _confirm(stack, target, topology, yes=options.yes)
-    with as_cli_error():
-        bundle = _read_through_gateway(target, topology, desired_machines(stack, topology).for_updates(), credentials)
-        _prepare_state(stack, target, deployment, bundle, force=options.force)
+    bundle = _read_through_gateway(target, topology, desired_machines(stack, topology).for_updates(), credentials)
+    _prepare_state(stack, target, deployment, bundle, force=options.force)
     if left := stack.format_findings(check_rebuildable(topology)):
         raise CliError(
             f"the machine secrets are saved, but the import needs these changes in {stack.path.name}; make them, and"
             f" run this command again ({MANUAL}#virtual-machines)\n{left}"
         )
     open_stack(stack, yes=True, may_create=False)  # recovers an attempt that was killed
-    with as_cli_error():
-        _forget_nodes(target, force=options.force)
+    _forget_nodes(target, force=options.force)
     command = resume_command(stack, options.project, ["recover"], ["--talosconfig", str(options.talosconfig)])
     # Only the preview reports all differences between the VMs and the stack file at once.
     has_vms = any(node.is_vm for node in topology.nodes)
@@ -78,8 +74,7 @@ def _readable_deployment(stack: StackFile, target: PulumiStack) -> dict[str, Any
         return target.deployment()
     except PulumiError as error:
         if NO_STACK.search(str(error)):
-            with as_cli_error():
-                target.reject_other_organization()
+            target.reject_other_organization()
             return {}
         if CORRUPT_STATE.search(str(error)):
             return None

@@ -1,7 +1,6 @@
 """Tell the state whether the Proxmox VE guest with a node's VM ID is that node's VM. No guest is changed."""
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed.backend import as_cli_error
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
@@ -24,10 +23,9 @@ def forget_vm(stack: StackRef, target: PulumiStack, name: str) -> int:
         raise CliError(f"nothing was changed, because VM {identity.vm_id} of {name} cannot be read: {found.error}")
     if found.guest and identity.uuid and not identity.difference(found.guest):
         raise CliError(f"nothing was changed, because VM {identity.vm_id} has the UUID of {name}, and so is its VM")
-    with as_cli_error():
-        deployment = target.deployment()
-        remaining = StateIndex.of_deployment(deployment).without(lambda resource: resource.urn == vm.urn)
-        target.import_state({**deployment, "resources": remaining})
+    deployment = target.deployment()
+    remaining = StateIndex.of_deployment(deployment).without(lambda resource: resource.urn == vm.urn)
+    target.import_state({**deployment, "resources": remaining})
     print_result(
         f"{name} no longer has a VM in the state, and guest {identity.vm_id} was not changed. Before the next update,"
         f" give {name} a free `vmId` to rebuild it, or `retire: true` to remove it. If its VM has another ID, set that"
@@ -57,24 +55,22 @@ def accept_vm(stack: StackRef, target: PulumiStack, name: str) -> int:
                 f"nothing was changed, because VM {vm_id} has the UUID of {other.name}; to leave it alone, run"
                 f" `{forget_command(name)}`"
             )
-    with as_cli_error():
-        target.import_state(with_accepted_uuid(target.deployment(), vm, guest.uuid))
+    target.import_state(with_accepted_uuid(target.deployment(), vm, guest.uuid))
     print_result(f"VM {vm_id} with the UUID {guest.uuid} is now the VM of {name}, which updates may change and delete")
     return 0
 
 
 def _read(stack: StackRef, target: PulumiStack, name: str, option: str) -> tuple[StateIndex, StateResource]:
-    with as_cli_error():
-        require_unlocked(target)
-        deployment = target.deployment()
-        target.reject_newer_state(deployment)
-        if has_orphans(deployment):  # An import of the state would drop their operations.
-            raise CliError(
-                f"nothing was changed, because an update of {stack.name} was interrupted; first run"
-                f" `talos-stacks recover --stack {stack.name}`"
-            )
-        for action in store_credentials(target):
-            print_result(action)
+    require_unlocked(target)
+    deployment = target.deployment()
+    target.reject_newer_state(deployment)
+    if has_orphans(deployment):  # An import of the state would drop their operations.
+        raise CliError(
+            f"nothing was changed, because an update of {stack.name} was interrupted; first run"
+            f" `talos-stacks recover --stack {stack.name}`"
+        )
+    for action in store_credentials(target):
+        print_result(action)
     state = StateIndex(backend.decrypted_resources(stack))
     vms = {vm.name: vm for vm in proxmox_vms(state) if vm.exists}
     if name not in vms:

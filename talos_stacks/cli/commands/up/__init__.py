@@ -9,10 +9,9 @@ from talos_stacks.cli.commands.up.migrate_option import migrate_environment
 from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.commands.up.time_limit import deadline_environment, start_deadline
-from talos_stacks.cli.deployed.backend import as_cli_error, pulumi_executable
+from talos_stacks.cli.deployed.backend import pulumi_executable, pulumi_stack
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.pulumi import pulumi_stack
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,

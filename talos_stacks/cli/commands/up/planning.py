@@ -16,9 +16,9 @@ from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed.backend import as_cli_error
+from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
-from talos_stacks.cli.deployed.pulumi import pulumi_stack, reaching_nodes_before_update, reaching_reset_nodes
+from talos_stacks.cli.deployed.pulumi import reaching_nodes_before_update, reaching_reset_nodes
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
 from talos_stacks.cli.output.terminal import print_result
@@ -148,8 +148,7 @@ class PlannedUpdate:
 def open_for_update(request: UpdateRequest) -> StateIndex:
     """Prepare the stack and return its state. Raises CliError, for a stale plan before anything repairs the state."""
     if request.saved_plan:
-        with as_cli_error():
-            require_fresh(pulumi_stack(request.stack), request.saved_plan)
+        require_fresh(pulumi_stack(request.stack), request.saved_plan)
     return open_stack(request.stack, yes=request.yes, may_create=not request.saved_plan)
 
 
@@ -157,9 +156,8 @@ def hold_to_saved_plan(plan: PlannedUpdate) -> PlannedUpdate:
     """Return the update with the options that enforce its saved plan, if any. Raises CliError if it differs."""
     if not plan.request.saved_plan:
         return plan
-    with as_cli_error():
-        target = pulumi_stack(plan.request.stack)
-        flags = enforcing_options(target, plan.request.saved_plan, plan.preview_flags, plan.environment)
+    target = pulumi_stack(plan.request.stack)
+    flags = enforcing_options(target, plan.request.saved_plan, plan.preview_flags, plan.environment)
     return replace(plan, flags=[*plan.flags, *flags])
 
 
@@ -235,9 +233,8 @@ def _without_preview(plan: PlannedUpdate) -> PlannedUpdate:
             wait_for_unfinished_nodes(stack)
     StackState(stack).decrypt_if_possible()  # for masking
     if "--refresh" in plan.flags:
-        with as_cli_error():
-            for action in store_credentials(pulumi_stack(stack)):
-                print_result(f"==> {action}")
+        for action in store_credentials(pulumi_stack(stack)):
+            print_result(f"==> {action}")
     return plan
 
 
@@ -288,8 +285,7 @@ def _with_preview(plan: PlannedUpdate, stored: StackState, preview: PulumiPrevie
         problem = f"nothing was changed in {stack.name}, because this command erases nothing, but its update would:"
         raise CliError("\n".join([problem, *(erasure.description for erasure in erasures)]))
     if plan.request.saved_plan:
-        with as_cli_error():
-            require_saved(plan.request.saved_plan, erasures)
+        require_saved(plan.request.saved_plan, erasures)
     losses = _describe_losses(stack, stored, changes)
     fingerprint = plan.fingerprint.after_preview(stack)
     disruptions = [f"{title}: {reason}" for title, reason in text.disruptions(changes.rollout)]

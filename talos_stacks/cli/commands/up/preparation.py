@@ -5,10 +5,9 @@ import sys
 from contextlib import suppress
 
 from talos_stacks.cli.deployed import backend, labs
-from talos_stacks.cli.deployed.backend import as_cli_error
+from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
-from talos_stacks.cli.deployed.pulumi import pulumi_stack
 from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.all_stacks import valid_topologies
 from talos_stacks.cli.project.stack import StackRef
@@ -35,8 +34,7 @@ from talos_stacks.topology import Topology
 def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:
     """Prepare the stack and return its state. Raises CliError."""
     target = pulumi_stack(stack)
-    with as_cli_error():
-        return prepare(stack, target, yes=yes, may_create=may_create)
+    return prepare(stack, target, yes=yes, may_create=may_create)
 
 
 def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: bool = True) -> StateIndex:

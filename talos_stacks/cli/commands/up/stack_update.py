@@ -20,14 +20,15 @@ from talos_stacks.cli.commands.up.planning import (
     plan_update,
 )
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
+from talos_stacks.cli.commands.up.summary import fence_lines
 from talos_stacks.cli.commands.up.time_limit import exit_code
-from talos_stacks.cli.deployed.backend import as_cli_error
+from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.history import History
 from talos_stacks.cli.deployed.node_ports import can_reach_nodes
-from talos_stacks.cli.deployed.offline_hosts import fence_lines, give_up
+from talos_stacks.cli.deployed.offline_hosts import give_up
 from talos_stacks.cli.deployed.program_topology import with_program_topology
-from talos_stacks.cli.deployed.pulumi import prepare_update, pulumi_stack
+from talos_stacks.cli.deployed.pulumi import prepare_update
 from talos_stacks.cli.deployed.stack_state import StackState
 from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.deployed.update import new_log, run_update
@@ -107,11 +108,10 @@ def _run_update(plan: PlannedUpdate, on_unverified: Callable[[], object]) -> int
         StackState(stack).decrypt_if_possible()  # The error may quote a secret, which nothing has needed so far.
     if result.code != INTERRUPTED and LOCKED.search(result.cause):
         # Only Pulumi can read this backend's lock, or another update has begun during the preview.
-        with as_cli_error():
-            target = pulumi_stack(stack)
-            with closing_ports_if_locked(target):
-                require_dead_holders(target, blocking_holders(target, result.cause), force=False)
-            recover_dead_update(target, yes=request.yes)
+        target = pulumi_stack(stack)
+        with closing_ports_if_locked(target):
+            require_dead_holders(target, blocking_holders(target, result.cause), force=False)
+        recover_dead_update(target, yes=request.yes)
         return _confirm_and_apply(lambda: plan_again(plan))
     if result.report.unverified or (result.report.caveats and not plan.has_steps):
         on_unverified()

@@ -5,18 +5,23 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, exit_code
+from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.progress.rows import CLUSTER
 from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.console.wrapping import keep_whole, wrap
 from talos_stacks.core.progress import ProgressEvent
+from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.preview import next_steps
 from talos_stacks.engine.stack_errors import credential_hints
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
+from talos_stacks.state import StateIndex
+from talos_stacks.state.host_outage import HostOutage
 
 _TITLE_WIDTH = 14
 _OUTCOMES = {0: "succeeded", INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "stopped at its time limit"}
@@ -109,3 +114,29 @@ def _grouped(title: str, steps: Iterable[tuple[str, str]]) -> Iterator[str]:
         listed = join_names(group, limit=6, conjunction="")
         line = f"  {'' if index else title:{_TITLE_WIDTH}}{listed}: {', '.join(texts)}"
         yield wrap(printable(line), hanging=2 if index else _TITLE_WIDTH + 2)
+
+
+def fence_lines(stack: StackFile, outage: HostOutage) -> Iterator[str]:
+    """Yield the step that ends a rebuild, which only root can take. Each command has a line of its own.
+
+    A VM that a failed update has left in the state is still its node's, and must start when its host returns.
+    """
+    if not outage.fences:
+        return
+    try:
+        state = StateIndex.of_deployment(pulumi_stack(stack).deployment())
+    except PulumiError:
+        yield "The state cannot be read, so it is unknown which VMs are given up; the next preview names them."
+        return
+    kept = {vm.id for vm in state.machines.values()}
+    commands = [command for vm_id, command in outage.fences.items() if vm_id not in kept]
+    if not commands:
+        return
+    yield ""
+    yield colorize("ACTION REQUIRED: keep the VMs that are given up from starting", "red")
+    yield (
+        "When its host returns, such a VM starts with its node's address and credentials, and runs the node's pods a"
+        " second time. Proxmox VE's API cannot prevent that. Run this now, as root on a host that is online:"
+    )
+    for command in commands:
+        yield keep_whole(f"  {command}")
