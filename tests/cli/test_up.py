@@ -11,8 +11,8 @@ import pytest
 
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.deployed.history import History
-from talos_stacks.cli.deployed.pulumi import prepare_update
-from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
+from talos_stacks.cli.deployed.pulumi import PULUMI_WRAPPER, prepare_update
+from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
