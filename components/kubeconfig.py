@@ -23,6 +23,12 @@ from talos_stacks.topology.port_forwards import permanent_forward
 from .runtime.sdk import read_resource_outputs
 from .runtime.unknown import NewCredentials, hide_substitutes
 
+_SCOPES = {"email": "email", **dict.fromkeys(("name", "nickname", "preferred_username"), "profile")}
+"""The scope that requests a standard claim, from OpenID Connect Core, section 5.4."""
+_PACKAGE = "kubernetes"
+_MANUAL = "docs/how-to/library.md#keep-your-kubernetes-objects"
+_NEW_CA = "a new CA"
+
 
 def public_kubeconfig(
     topology: Topology, bundle: pulumi.Output[Bundle], user: str = "user", login: Mapping[str, object] | None = None
@@ -34,10 +40,6 @@ def public_kubeconfig(
     values = pulumi.Output.all(hide_substitutes(topology, server), bundle)
     text = values.apply(lambda pair: kubeconfig_for(topology.name, pair[0], pair[1].k8s.crt, user, login or {}))
     return pulumi.Output.unsecret(text)
-
-
-_SCOPES = {"email": "email", **dict.fromkeys(("name", "nickname", "preferred_username"), "profile")}
-"""The scope that requests a standard claim, from OpenID Connect Core, section 5.4."""
 
 
 def oidc_kubeconfig(topology: Topology, oidc: Oidc, bundle: pulumi.Output[Bundle]) -> pulumi.Output[str]:
@@ -56,11 +58,6 @@ def oidc_kubeconfig(topology: Topology, oidc: Oidc, bundle: pulumi.Output[Bundle
         "interactiveMode": "IfAvailable",
     }
     return public_kubeconfig(topology, bundle, "oidc", {"exec": plugin})
-
-
-_PACKAGE = "kubernetes"
-_MANUAL = "docs/how-to/library.md#keep-your-kubernetes-objects"
-_NEW_CA = "a new CA"
 
 
 async def check_providers(state: StateIndex, endpoints: Mapping[str, str], *, has_new_ca: bool) -> list[str]:

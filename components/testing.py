@@ -47,6 +47,16 @@ from .runtime import unknown
 from .runtime.registry import FoundationNetwork, current_program
 from .update import new_cluster
 
+_CONSTANT_OUTPUTS: Mapping[str, Mapping[str, Any]] = {
+    tokens.STACK_REFERENCE: {"outputs": {}, "secretOutputNames": []},
+    "scaleway:instance/image:Image": {"state": "available"},
+    "scaleway:registry/namespace:Namespace": {"endpoint": "registry.example.net/mocked"},
+    tokens.PASSWORD: {"value": "mocked-password"},
+}
+_PLACEHOLDER = "mocked-secret"
+_PARSED_SECRETS = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY)
+"""Validation would reject the placeholder for these, and nothing needs them under mocks."""
+
 
 class Monitor(mocks.MockMonitor):
     """Accepts state migrations, and keeps the stack's outputs. Without a state, no migration runs."""
@@ -107,14 +117,6 @@ def _without_clouds() -> Iterator[None]:
         patch.object(direct_route, "source_address", lambda node: node),
     ):
         yield
-
-
-_CONSTANT_OUTPUTS: Mapping[str, Mapping[str, Any]] = {
-    tokens.STACK_REFERENCE: {"outputs": {}, "secretOutputNames": []},
-    "scaleway:instance/image:Image": {"state": "available"},
-    "scaleway:registry/namespace:Namespace": {"endpoint": "registry.example.net/mocked"},
-    tokens.PASSWORD: {"value": "mocked-password"},
-}
 
 
 class ClusterMocks(Mocks):
@@ -183,11 +185,6 @@ def _machine_secrets() -> dict[str, Any]:
     return {"machineSecrets": to_properties(bundle), "clientConfiguration": encoded}
 
 
-PLACEHOLDER = "mocked-secret"
-_PARSED_SECRETS = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY)
-"""Validation would reject the placeholder for these, and nothing needs them under mocks."""
-
-
 class MockedProject:
     """The name of a project, and the config of one of its stacks by qualified key."""
 
@@ -226,12 +223,12 @@ class MockedProject:
 def _with_placeholders(value: Any) -> Any:
     if isinstance(value, Mapping):
         if value.keys() == {"secure"}:
-            return PLACEHOLDER
+            return _PLACEHOLDER
         return {key: _with_placeholders(item) for key, item in value.items()}
     return [_with_placeholders(item) for item in value] if isinstance(value, list) else value
 
 
-def run_main(folder: Path) -> None:
+def _run_main(folder: Path) -> None:
     """Run ``__main__.py``, and then forget the modules that it has imported from its folder.
 
     A module may declare resources while it is imported, and the next run would lack them.
@@ -311,7 +308,7 @@ def run_with_mocks(
         current_program().folder = root
         if program:
             return program()
-        run_main(root)
+        _run_main(root)
         return None
 
     cluster_mocks = ClusterMocks(mocks)
@@ -354,7 +351,7 @@ def _without_environment() -> Iterator[None]:
 def _set_placeholders(config: pulumi.Config, wanted: Mapping[str, str]) -> list[str]:
     for key in map(config.full_key, wanted):
         if pulumi.runtime.get_config(key) is None:
-            pulumi.runtime.set_config(key, PLACEHOLDER)
+            pulumi.runtime.set_config(key, _PLACEHOLDER)
     return []
 
 

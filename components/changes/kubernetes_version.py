@@ -36,6 +36,11 @@ from ..runtime.messages import PlanNote, node_list
 from .change import StackChange
 
 _PATH = ("versions", "kubernetes")
+_IMAGE = ("cluster", "etcd", "image")
+_MANUAL = "docs/reference/upgrades.md#etcd-versions"
+_ROLLBACK_MANUAL = "docs/reference/upgrades.md#if-a-rollback-is-not-safe"
+_UNPIN = "docs/reference/project-updates.md#unpin-an-earlier-import"
+_PINNING_CHECK = "topology-owned"
 
 
 def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
@@ -133,11 +138,6 @@ def _nodes_by_outdated_version(change: StackChange) -> Mapping[str, list[Node]]:
         for version in change.pending.outdated_kubernetes(node):
             nodes[version].append(node)
     return nodes
-
-
-_IMAGE = ("cluster", "etcd", "image")
-_MANUAL = "docs/reference/upgrades.md#etcd-versions"
-_ROLLBACK_MANUAL = "docs/reference/upgrades.md#if-a-rollback-is-not-safe"
 
 
 @dataclass(frozen=True)
@@ -310,10 +310,6 @@ def _startup_problems(member: _Member, old_talos: Version, new_talos: Version) -
 def _talos_finding(final: FinalConfig, message: str, hint: str) -> Finding:
     finding = Finding.at(final.topology.place_of_talos(final.node), final.topology.talos_of(final.node), message, hint)
     return replace(finding, location=replace(finding.location, nodes=(final.node.name,)))
-
-
-_UNPIN = "docs/reference/project-updates.md#unpin-an-earlier-import"
-_PINNING_CHECK = "topology-owned"
 
 
 def effective_installer(plan: Plan, node: Node) -> str:

@@ -23,6 +23,9 @@ from .change import StackChange
 _SUCCESSOR = (
     "add a node at the new address, move the local volumes' data there, and then retire this one, which erases it"
 )
+_TALOS_NAMES = ("machine", "certSANs")
+_API_SERVER_NAMES = ("cluster", "apiServer", "certSANs")
+_ETCD_SUBNETS = ("cluster", "etcd", "advertisedSubnets")
 
 
 def check_addresses(change: StackChange) -> Iterator[Finding]:
@@ -165,10 +168,6 @@ def _has_static_address(change: StackChange, node: Node) -> bool:
     return any(address.ip == node.address for link in links for address in link.addresses)
 
 
-_TALOS_NAMES = ("machine", "certSANs")
-_API_SERVER_NAMES = ("cluster", "apiServer", "certSANs")
-
-
 def check_certificates(change: StackChange) -> Iterator[Finding]:
     """Reject calls through an address that the nodes' certificates lack, because they could not deliver it."""
     platform = change.topology.platform
@@ -202,9 +201,6 @@ def _has_name(applied: AppliedConfig, field: tuple[str, ...], address: object) -
 
 def _describe(names: list[str]) -> str:
     return f"is not in the certificates of {join_names(names, limit=3)} yet, so calls through it would fail"
-
-
-_ETCD_SUBNETS = ("cluster", "etcd", "advertisedSubnets")
 
 
 def check_subnets(change: StackChange) -> Iterator[Finding]:

@@ -24,9 +24,15 @@ from .change import StackChange
 from .secrets import rejects_new_tokens
 
 _IF_DEAD = "a dead machine is removed through the other nodes, without a drain or a reset"
+_RETIRE_MANUAL = "docs/how-to/nodes.md#retire-a-node"
+_OWN_MACHINE = ", and its machine is deleted unless the program keeps it"
+_ROLE_IS_FIXED = "a node keeps its role until it is reset"
+_HOLD_MANUAL = "docs/how-to/nodes.md#hold-a-node"
+_RESTORE_MANUAL = "docs/how-to/restore-etcd.md#restore-to-new-machines"
+_KEY = "allowSchedulingOnControlPlanes"
 
 
-def describe_removal_steps(topology: Topology, *, voters: int | None) -> str:
+def _describe_removal_steps(topology: Topology, *, voters: int | None) -> str:
     """Describe the steps in order. ``voters`` is the number of remaining control planes, or None for a worker."""
     timeout = topology.rollout.drain.timeout
     without_drain = "its pods are not evicted" if voters is None else "Talos evicts its pods (up to 300 s)"
@@ -49,7 +55,7 @@ def describe_replacement(topology: Topology, name: str) -> str:
             f"{name} ({node.address}) is to be erased and replaced, but it is the only control plane; if it is still"
             " the last etcd member, the update fails before erasing it, so add a second control plane first"
         )
-    steps = describe_removal_steps(topology, voters=others if node.is_controlplane else None)
+    steps = _describe_removal_steps(topology, voters=others if node.is_controlplane else None)
     steps = "; then ".join(filter(None, (steps, describe_boot(node))))
     return f"{name} ({node.address}) is removed, and rejoins as a new machine: {steps}; {_IF_DEAD}"
 
@@ -68,11 +74,6 @@ def replacement_hooks(topology: Topology, existing: Collection[str]) -> pulumi.R
     return pulumi.ResourceHookBinding(
         before_create=[pulumi.ResourceHook("report machine replacement", report, options)]
     )
-
-
-_RETIRE_MANUAL = "docs/how-to/nodes.md#retire-a-node"
-_OWN_MACHINE = ", and its machine is deleted unless the program keeps it"
-_ROLE_IS_FIXED = "a node keeps its role until it is reset"
 
 
 def check_missing_nodes(change: StackChange) -> Iterator[Finding]:
@@ -193,7 +194,7 @@ def describe_removals(change: StackChange) -> Iterator[str]:
     deployed = state.nodes.keys() | (state.memberships - state.unclaimed)
     removed = [state.nodes.get(node.name) or node for node in topology.retiring if node.name in deployed]
     for old in sorted(removed, key=lambda node: (node.is_controlplane, node.name)):
-        steps = describe_removal_steps(topology, voters=len(topology.controlplanes) if old.is_controlplane else None)
+        steps = _describe_removal_steps(topology, voters=len(topology.controlplanes) if old.is_controlplane else None)
         after = _OWN_MACHINE if old.name in state.own_machines else change.platform.messages.after_removal
         yield f"{_label(old)} is removed at the end of the update: {steps}{after}"
     for node in topology.retiring:
@@ -259,10 +260,6 @@ def _missing(nodes: Sequence[AppliedConfig], description: str) -> Finding:
 
 def _label(node: AppliedConfig | Node) -> str:
     return f"{node.name} ({node.address})"
-
-
-_HOLD_MANUAL = "docs/how-to/nodes.md#hold-a-node"
-_RESTORE_MANUAL = "docs/how-to/restore-etcd.md#restore-to-new-machines"
 
 
 def check_deployed(change: StackChange) -> Iterator[Finding]:
@@ -346,9 +343,6 @@ def _at(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
         )
         return Finding.at(change.topology.place_of(node), node.name, problem, hint)
     return Finding.at((*change.topology.place_of(node), "hold"), True, problem, hint)
-
-
-_KEY = "allowSchedulingOnControlPlanes"
 
 
 def check_default_scheduling(change: StackChange) -> Iterator[Finding]:

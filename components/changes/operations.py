@@ -27,13 +27,15 @@ MIGRATION = "migration"
 TALOS_UPGRADE = "Talos upgrade"
 KUBERNETES_UPGRADE = "Kubernetes upgrade"
 UNTESTED_UPGRADE = "change to an untested version"
+_UPGRADE_TYPES = (tokens.RELEASE, tokens.CONFIGURATION_APPLY)
+_NODE_TYPES = (tokens.MEMBERSHIP, *_UPGRADE_TYPES)
 
 
 def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[str]:
     """Return the name of each step. ``replaced`` has the nodes that the update erases and joins again."""
     migration, state = change.topology.migration, change.state
     steps = []
-    if migration and any(is_migrating(change, node) for node in migration.now):
+    if migration and any(_is_migrating(change, node) for node in migration.now):
         steps.append(MIGRATION)
     if state.is_bootstrapped:
         steps += _cluster_steps(change)
@@ -45,7 +47,7 @@ def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[s
     return list(dict.fromkeys(steps))
 
 
-def is_migrating(change: StackChange, node: Node) -> bool:
+def _is_migrating(change: StackChange, node: Node) -> bool:
     """Return whether a node has yet to join, or the kubeadm node that it replaces has yet to leave."""
     if node.name not in change.state.joined:
         return True
@@ -80,10 +82,6 @@ def _control_plane_steps(change: StackChange, applied: AppliedConfig, node: Node
         yield "change of the etcd version"
     if provider_names(applied.configuration) != provider_names(final.configuration):
         yield "change of the encryption at rest"
-
-
-_UPGRADE_TYPES = (tokens.RELEASE, tokens.CONFIGURATION_APPLY)
-_NODE_TYPES = (tokens.MEMBERSHIP, *_UPGRADE_TYPES)
 
 
 @dataclass(frozen=True)
@@ -129,7 +127,7 @@ def child_urn(ancestor: str, name: str, *types: str) -> str:
 def pending_operations(change: StackChange, urns: ClusterUrns, replaced: Collection[str]) -> list[Operation]:
     """Return the operations of a whole update. ``replaced`` has the nodes that it erases and joins again."""
     migration = change.topology.migration
-    if migration and any(is_migrating(change, node) for node in migration.now):
+    if migration and any(_is_migrating(change, node) for node in migration.now):
         return [Operation("the migration from kubeadm")]
     if not change.state.is_bootstrapped:
         return [Operation("the first update of the cluster")]

@@ -23,6 +23,8 @@ from .change import StackChange
 
 _PROBLEM = "etcd loses quorum when one of 2 members reboots"
 _ADD_THIRD = f"add a third control plane first; {ACCEPT_HINT}"
+_VOTERS_FOR_A_REBOOT = 3
+"""With fewer etcd members, the quorum check lets none go down until the new control planes vote."""
 
 
 def check_upgrades(change: StackChange) -> Iterator[Finding]:
@@ -89,10 +91,6 @@ def _describe_two_updates(topology: Topology, state: DeployedState) -> str:
         names = node_list(new)
         return f"run `up` without {names}, then add {names} and run `up` again; or set {ACCEPT}: true"
     return ""
-
-
-_VOTERS_FOR_A_REBOOT = 3
-"""With fewer etcd members, the quorum check lets none go down until the new control planes vote."""
 
 
 def missing_voters(topology: Topology, state: DeployedState) -> list[str]:

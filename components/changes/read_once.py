@@ -19,6 +19,10 @@ from talos_stacks.state.update_records import ChangeRecord
 
 from .change import StackChange
 
+_MANUAL = "docs/reference/changes.md#changes-that-break-something"
+_FILESYSTEM = ("UserVolumeConfig", "filesystem", "type")
+_DEFAULT_DOMAIN = "cluster.local"
+
 
 def check_architecture(change: StackChange) -> Iterator[Finding]:
     """Warn that a different architecture changes no node."""
@@ -72,11 +76,6 @@ def describe_kept_secrets(change: StackChange) -> Iterator[str]:
     """Note that removing ``secrets.importFrom`` generates no new secrets."""
     if change.state.import_from and not change.topology.secrets.import_from:
         yield "this cluster keeps its current machine secrets; no new ones are generated"
-
-
-_MANUAL = "docs/reference/changes.md#changes-that-break-something"
-_FILESYSTEM = ("UserVolumeConfig", "filesystem", "type")
-_DEFAULT_DOMAIN = "cluster.local"
 
 
 @dataclass(frozen=True)

@@ -41,6 +41,18 @@ _FOLLOW_UP = {
     "token": "No node can join with the old token: machine configs that were generated elsewhere need the new one",
 }
 """What the user must do after each kind of rotation."""
+_ENCRYPTION = ("apiServer", "encryption")
+_ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")
+_ENCRYPTION_MANUAL = "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
+_CUSTOM_MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
+_RESTORE_PATCH = f"restore the previous {ENCRYPTION_KIND} until the kubeadm section is removed"
+_STACK_PROVIDERS = (IDENTITY, f"secretbox {SECRETBOX_KEY}")
+"""The providers that ``apiServer.encryption`` can configure without a patch."""
+_DOCUMENT = "KubeServiceAccountConfig"
+_ARGUMENTS = ("cluster", "apiServer", "extraArgs")
+_ISSUER, _AUDIENCES = "service-account-issuer", "api-audiences"
+_INVALID = "the service account tokens of all running pods become invalid"
+_ENDPOINT_MANUAL = "docs/how-to/networking.md#change-the-endpoint"
 
 
 def check_counters(change: StackChange) -> Iterator[Finding]:
@@ -70,15 +82,6 @@ def describe_rotations(change: StackChange) -> Iterator[str]:
             f"the {KINDS[kind]} is rotated on {plural(len(change.state.nodes), 'node')} before any other change:"
             f" {_STEPS[kind]}. No node reboots, and the configs in the state are updated. {_FOLLOW_UP[kind]}"
         )
-
-
-_ENCRYPTION = ("apiServer", "encryption")
-_ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")
-_ENCRYPTION_MANUAL = "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
-_CUSTOM_MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
-_RESTORE_PATCH = f"restore the previous {ENCRYPTION_KIND} until the kubeadm section is removed"
-_STACK_PROVIDERS = (IDENTITY, f"secretbox {SECRETBOX_KEY}")
-"""The providers that ``apiServer.encryption`` can configure without a patch."""
 
 
 @dataclass(frozen=True)
@@ -285,13 +288,6 @@ def _upgrade_needs_encryption(change: StackChange, keys: _Providers) -> bool:
     runs_older = running is not None and not encrypts_in_steps(running)
     gets_newer = encrypts_in_steps(change.topology.talos_of(keys.node))
     return runs_older and gets_newer and keys.old == (IDENTITY,)
-
-
-_DOCUMENT = "KubeServiceAccountConfig"
-_ARGUMENTS = ("cluster", "apiServer", "extraArgs")
-_ISSUER, _AUDIENCES = "service-account-issuer", "api-audiences"
-_INVALID = "the service account tokens of all running pods become invalid"
-_ENDPOINT_MANUAL = "docs/how-to/networking.md#change-the-endpoint"
 
 
 @dataclass(frozen=True)

@@ -36,6 +36,9 @@ from talos_stacks.topology.contract_raise import proven_since
 from ..runtime.messages import PlanNote, api_outage_suffix, name_list, node_list
 from .change import StackChange
 
+_KEY = ("versions", "contract")
+_MANUAL = "docs/reference/talos-changes.md"
+
 
 def untested_upgrades(change: StackChange) -> dict[Path, Version]:
     """Return the untested minor versions that this update brings to existing nodes, by stack file path."""
@@ -191,9 +194,6 @@ def _has_secure_boot(topology: Topology, node: Node, applied: AppliedConfig) -> 
     return installer.secure_boot if installer else bool(image.installer and image.secure_boot)
 
 
-_KEY = ("versions", "contract")
-
-
 def check_contract(change: StackChange) -> Iterator[Finding]:
     """Reject a different contract, unless `talos-stacks raise-contract` raised it or an unfinished raise is undone."""
     contract = change.pending.contract
@@ -251,9 +251,6 @@ def _running_talos(change: StackChange, applied: AppliedConfig, unknown: Contrac
     release = change.state.releases.get(applied.name)
     version = parse_tag(release.version) if release else image_version(applied.images.installer)
     return version.contract if version else unknown
-
-
-_MANUAL = "docs/reference/talos-changes.md"
 
 
 @dataclass(frozen=True)

@@ -30,6 +30,11 @@ from talos_stacks.topology.platforms.scaleway.foundation import Foundation, Part
 from ..nodes.scaleway.provider import SECRET_KEY
 from ..state.guards import is_allowed_by_plan
 
+_MARK = "protected"
+"""Stays in the state after `pulumi state unprotect`, and so tells a lifted protection from one that never existed.
+Gaining or losing a replacement trigger replaces nothing."""
+_MARKED_TYPES = (tokens.SCALEWAY_REGISTRY, tokens.SCALEWAY_SECRET)
+
 
 @dataclass(frozen=True)
 class Cause:
@@ -152,12 +157,6 @@ def _bare_id(resource_id: str | None) -> str:
     return (resource_id or "").rpartition("/")[2]
 
 
-_MARK = "protected"
-"""Stays in the state after `pulumi state unprotect`, and so tells a lifted protection from one that never existed.
-Gaining or losing a replacement trigger replaces nothing."""
-_MARKED_TYPES = (tokens.SCALEWAY_REGISTRY, tokens.SCALEWAY_SECRET)
-
-
 def with_protection(opts: pulumi.ResourceOptions, type_token: str, name: str) -> pulumi.ResourceOptions:
     """Return the options of the registry or a secret."""
     if not is_allowed_by_plan(f"{tokens.FOUNDATION}${type_token}::{name}", as_protected=True):
@@ -165,14 +164,14 @@ def with_protection(opts: pulumi.ResourceOptions, type_token: str, name: str) ->
     return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(protect=True, replacement_trigger=_MARK))
 
 
-def is_protection_pending(resource: StateResource) -> bool:
+def _is_protection_pending(resource: StateResource) -> bool:
     """Return whether no update has stored the resource's protection yet, so that the user cannot have lifted it."""
     return resource.type in _MARKED_TYPES and resource.replacement_trigger != _MARK
 
 
 def is_protected(resource: StateResource) -> bool:
     """Return whether this update must keep a resource with data. ``--ignore-protect`` does not name one."""
-    return resource.is_protected or is_protection_pending(resource)
+    return resource.is_protected or _is_protection_pending(resource)
 
 
 def check_erasures(settings: Foundation, state: StateIndex) -> Iterator[Finding | str]:
@@ -199,7 +198,7 @@ def check_erasures(settings: Foundation, state: StateIndex) -> Iterator[Finding 
 def _describe_unprotecting(resource: StateResource) -> str:
     stack = pulumi.get_stack()
     commands = f"`talos-stacks pulumi state unprotect {shlex.quote(resource.urn)} --stack {stack}`"
-    if is_protection_pending(resource):
+    if _is_protection_pending(resource):
         commands = f"`talos-stacks up --stack {stack}` without this change, and then {commands}"
     return f"to erase that data, first run {commands}"
 

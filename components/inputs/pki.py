@@ -42,6 +42,11 @@ PkiInput = str | Path | pulumi.Input[Mapping[str, pulumi.Input[str]]] | None
 _finding = partial(Finding.at, ("MachineSecretsArgs", "from_pki"), NOTHING)
 _UNREAD = SecretsSource(Path(), is_pki=True)
 _PKI_MANUAL = "docs/how-to/existing-pki.md"
+NO_KUBEADM = "TALOS_STACKS_NO_KUBEADM"
+"""The environment variable that confirms that an endpoint whose Nodes cannot be listed is no kubeadm cluster."""
+_MANUAL = "docs/reference/kubeadm-migration.md#the-endpoint-check"
+_SECONDS = 2.0
+_FIRST_SECONDS = 6.0  # A resolver tries its second nameserver after 5 s.
 
 
 def read_pki(pki: PkiInput) -> SecretsSource:
@@ -91,13 +96,6 @@ def _unreadable(problem: str) -> SecretsSource:
         f"pass strings; a StackReference returns {{}} for a secret of a stack with another passphrase ({_PKI_MANUAL})"
     )
     return replace(_UNREAD, errors=(_finding(problem, hint),))
-
-
-NO_KUBEADM = "TALOS_STACKS_NO_KUBEADM"
-"""The environment variable that confirms that an endpoint whose Nodes cannot be listed is no kubeadm cluster."""
-_MANUAL = "docs/reference/kubeadm-migration.md#the-endpoint-check"
-_SECONDS = 2.0
-_FIRST_SECONDS = 6.0  # A resolver tries its second nameserver after 5 s.
 
 
 def kubernetes_ca(source: SecretsSource | None, deployed: DeployedState, state: StateIndex) -> KeyPair | None:

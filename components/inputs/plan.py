@@ -50,8 +50,17 @@ from ..runtime.providers import check_lifecycle_plugin, has_provider
 from ..runtime.registry import current_program
 from .project_folder import project_folder, reject_newer_project
 
+_FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
+"""The checks that a patch for an older contract fails. They run before the contract is compared with the state."""
+_CONTRACT_NOTE = (
+    "if you changed versions.contract of a deployed cluster, restore it and run `talos-stacks raise-contract`"
+)
+_HIDDEN_REASON = (
+    "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
+)
 
-def find_unknown_patches(rendered: plan.Plan, project: Path) -> frozenset[Patch]:
+
+def _find_unknown_patches(rendered: plan.Plan, project: Path) -> frozenset[Patch]:
     """Return the patches that read unknown `data`. A template may encode a value, so they are rendered with another."""
     topology = rendered.topology
     paths = [path for path, kind in topology.unknown.paths.items() if kind is OutputKind.DATA]
@@ -68,7 +77,7 @@ def _patches_of(rendered: plan.Plan) -> frozenset[Patch]:
     return frozenset(rendered.withheld).union(*rendered.patches.values())
 
 
-def without_uncertain(validation: Validation, unknown_patches: frozenset[Patch]) -> Validation:
+def _without_uncertain(validation: Validation, unknown_patches: frozenset[Patch]) -> Validation:
     """Return only the findings that hold for any value. If a patch was not rendered, its error has to stay."""
     rendered = validation.plan
     if rendered is None or not (rendered.topology.unknown and rendered.is_complete):
@@ -79,16 +88,6 @@ def without_uncertain(validation: Validation, unknown_patches: frozenset[Patch])
         return tuple(found for found in rendered.topology.unknown.certain(findings) if found.location.file not in files)
 
     return replace(validation, errors=certain(validation.errors), warnings=certain(validation.warnings))
-
-
-_FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
-"""The checks that a patch for an older contract fails. They run before the contract is compared with the state."""
-_CONTRACT_NOTE = (
-    "if you changed versions.contract of a deployed cluster, restore it and run `talos-stacks raise-contract`"
-)
-_HIDDEN_REASON = (
-    "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
-)
 
 
 @dataclass(frozen=True)
@@ -217,8 +216,8 @@ def prepare(
     validation = validate_stack(
         raw, project_folder(), _validated_secrets(config), stack=pulumi.get_stack(), unknown=unknown
     )
-    unknown_patches = find_unknown_patches(validation.plan, project_folder()) if validation.plan else frozenset()
-    validation = without_uncertain(validation, unknown_patches)
+    unknown_patches = _find_unknown_patches(validation.plan, project_folder()) if validation.plan else frozenset()
+    validation = _without_uncertain(validation, unknown_patches)
     rendered, errors = (
         validation.plan,
         list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),

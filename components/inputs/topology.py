@@ -23,6 +23,18 @@ from .plan import RenderedStack, default_config, read_config_object, validation_
 from .substitutes import Substitutes
 
 MANUAL = "docs/reference/library.md#outputs"
+MACHINE = "machine"
+"""The key of a node's entry with the resource of its machine. No stack file can have it."""
+_NOT_PLAIN = "cannot be a Pulumi Output, because a preview needs it to list the resources"
+_PLAIN_HINT = f"pass a plain value, list or mapping; addresses, host names and IDs in it can be Outputs ({MANUAL})"
+_UNSHOWN_HINT = (
+    "pass it in ClusterArgs.config_secrets and read it in a patch with secret(), or use pulumi.Output.unsecret"
+    " if it may be shown"
+)
+TopologyInput = TopologyArgs | Mapping[str, Any] | Topology
+"""A topology as typed objects, as a mapping with the keys of the stack file, or as ``topology.load`` has returned it.
+
+A mapping may hold typed objects."""
 
 
 @dataclass(frozen=True)
@@ -51,16 +63,6 @@ async def resolve_output(output: pulumi.Output[object]) -> ResolvedOutput:
         problem = f"is an Output of {found}, but must be one string; select or convert the value with apply()"
     text = value if isinstance(value, str) else None
     return ResolvedOutput(text, await output.is_secret(), await output.resources(), problem)
-
-
-MACHINE = "machine"
-"""The key of a node's entry with the resource of its machine. No stack file can have it."""
-_NOT_PLAIN = "cannot be a Pulumi Output, because a preview needs it to list the resources"
-_PLAIN_HINT = f"pass a plain value, list or mapping; addresses, host names and IDs in it can be Outputs ({MANUAL})"
-_UNSHOWN_HINT = (
-    "pass it in ClusterArgs.config_secrets and read it in a patch with secret(), or use pulumi.Output.unsecret"
-    " if it may be shown"
-)
 
 
 @dataclass(frozen=True)
@@ -140,12 +142,6 @@ class GivenTopology:
             put(values, path, known.get(path))
         missing = {path: kind for path, kind in self._kinds.items() if path not in known}
         return values, Substitutes(values, stored).fill(missing) if missing else UnknownValues()
-
-
-TopologyInput = TopologyArgs | Mapping[str, Any] | Topology
-"""A topology as typed objects, as a mapping with the keys of the stack file, or as ``topology.load`` has returned it.
-
-A mapping may hold typed objects."""
 
 
 def load_topology(topology: TopologyInput) -> Topology:

@@ -33,6 +33,7 @@ from ..runtime.messages import log_info
 
 _INPUT = "the snapshot in bootstrap.recoverFrom"
 _MANUAL = "docs/reference/recovery.md#create-a-cluster-from-a-snapshot"
+_RETRYABLE_CODES = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
 
 
 @dataclass(frozen=True)
@@ -120,9 +121,6 @@ def _describe_other_secrets(snapshot_cas: frozenset[str], secrets: SecretsSource
     if has_other_cas(snapshot_cas, imported):
         return f"has the Kubernetes CAs {format_cas(snapshot_cas)}, but the stack imports {format_cas(imported)}"
     return ""
-
-
-_RETRYABLE_CODES = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
 
 
 async def bootstrap_once(topology: Topology, credentials: Credentials, recovery: Recovery | None) -> None:

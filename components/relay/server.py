@@ -60,6 +60,12 @@ _GRACE = 4.0
 _POLL = 0.02
 _TIMEOUT_MARGIN = 2.0
 """The relay gives up this many seconds before the provider, whose own error would not name the cause."""
+_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+_LOOPBACK = "127.0.0.1"
+_FINAL = Code.INVALID_ARGUMENT
+"""The provider retries every other status code until it times out."""
+_KUBECONFIG_TIMEOUT = 60.0
+"""Seconds for a Kubeconfig call. With an RSA CA, Talos generates an RSA 4096 key for each."""
 
 
 class StoppedError(Exception):
@@ -123,10 +129,7 @@ async def retry(node: Node, attempt: Callable[[], Awaitable[T]], waiting_for: st
     return await poll_until(node, probe, WaitOptions(seconds, backoff=Backoff(first=0.5), report=log_info))
 
 
-_SIGNALS = (signal.SIGINT, signal.SIGTERM)
-
-
-def close_before_exit(close: Callable[[], Coroutine[Any, Any, None]]) -> None:
+def _close_before_exit(close: Callable[[], Coroutine[Any, Any, None]]) -> None:
     """Await ``close`` once: at the end of this run, or before SIGINT or SIGTERM has its usual effect."""
     loop, close_once = asyncio.get_running_loop(), Once(close)
     # An inline program of the Automation API runs in another thread, and the signals belong to its caller.
@@ -157,13 +160,6 @@ def close_before_exit(close: Callable[[], Coroutine[Any, Any, None]]) -> None:
     for number in previous:
         signal.signal(number, on_signal)
     at_end_of_run(finish)
-
-
-_LOOPBACK = "127.0.0.1"
-_FINAL = Code.INVALID_ARGUMENT
-"""The provider retries every other status code until it times out."""
-_KUBECONFIG_TIMEOUT = 60.0
-"""Seconds for a Kubeconfig call. With an RSA CA, Talos generates an RSA 4096 key for each."""
 
 
 class Relay:
@@ -198,7 +194,7 @@ class Relay:
         self._server = Server([self], status_details_codec=NoDetails())
         await self._server.start(_LOOPBACK, 0, ssl=_server_context(authority))
         port = self._server._server.sockets[0].getsockname()[1]  # type: ignore[union-attr]
-        close_before_exit(self._close)
+        _close_before_exit(self._close)
         return f"{_LOOPBACK}:{port}"
 
     async def _close(self) -> None:

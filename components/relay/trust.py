@@ -14,6 +14,9 @@ from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
+_UNPARSABLE = "failed to parse config"
+"""Before Talos 1.13, maintenance mode sends this rejection with the code UNKNOWN."""
+
 
 def may_find_running_nodes(topology: Topology, state: DeployedState) -> bool:
     """Return whether this is the first update of a stack with the secrets of an existing Talos cluster."""
@@ -70,10 +73,6 @@ class NodeTrust:
             return None
         registered = nodes.get(str(node.address))
         return registered is None or registered.is_foreign
-
-
-_UNPARSABLE = "failed to parse config"
-"""Before Talos 1.13, maintenance mode sends this rejection with the code UNKNOWN."""
 
 
 async def apply_config(node: Node, config: str, mode: ApplyMode, credentials: Credentials, trust: NodeTrust) -> None:

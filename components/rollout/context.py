@@ -30,6 +30,9 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 from ..nodes.base import ProvisionedNode, ReplacementRejected
 from ..runtime.messages import log_info
 
+ReadSecurityGroups = Callable[[], Awaitable[Sequence[Mapping[str, Any]]]]
+"""Reads the workers' own security groups from the cloud, for the preflight of a kubeadm migration."""
+
 
 @dataclass
 class NodeRegistry:
@@ -119,10 +122,6 @@ class Planner:
         """Wait for the configs of the nodes that the caller will ask about."""
         configs = {node.name: await self._registry.config_of(node.name) for node in nodes}
         return PendingChanges(self._topology, self._state, lambda node: configs[node.name])
-
-
-ReadSecurityGroups = Callable[[], Awaitable[Sequence[Mapping[str, Any]]]]
-"""Reads the workers' own security groups from the cloud, for the preflight of a kubeadm migration."""
 
 
 def log_progress(line: str) -> None:

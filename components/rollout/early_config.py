@@ -38,6 +38,16 @@ from talos_stacks.topology import Node, Topology
 from .context import Planner, RolloutContext, RolloutPart
 
 _TIMEOUT = 30.0  # seconds for a node that has just responded
+_UPGRADE_KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
+_ARGUMENTS, _USES_IMAGE = "extraKernelArgs", "grubUseUKICmdline"
+_FIELDS = (("machine", "kernel", "modules"), ("machine", "install", _ARGUMENTS), NO_KEXEC)
+_REGISTRY_KINDS = ("RegistryMirrorConfig", "RegistryAuthConfig", "RegistryTLSConfig", "ImageVerificationConfig")
+_SETTINGS = (("machine", "registries"), ("ImageVerificationConfig",))
+_PREREQUISITES = (
+    *(("machine", field) for field in ("env", "files", "network")),
+    *((kind,) for kind in ("TrustedRootsConfig", *NETWORK_KINDS)),
+)
+"""What a new mirror may depend on: a proxy, a CA, a name server or a route. These need a reboot or their own gates."""
 
 
 @dataclass(frozen=True)
@@ -94,11 +104,6 @@ class Amendment:
         for_now = for_boot if stored == active else self.extend_active(active)
         live = {ApplyMode.NO_REBOOT: for_now.text} if for_now != active else {}
         return live | ({ApplyMode.STAGED: for_boot.text} if for_boot != (for_now if live else stored) else {})
-
-
-_UPGRADE_KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
-_ARGUMENTS, _USES_IMAGE = "extraKernelArgs", "grubUseUKICmdline"
-_FIELDS = (("machine", "kernel", "modules"), ("machine", "install", _ARGUMENTS), NO_KEXEC)
 
 
 def installer_amendment(desired: str, applied: str, arguments: Sequence[str]) -> Amendment | None:
@@ -184,15 +189,6 @@ def with_extensions(current: Configuration, desired: Configuration, applied: Con
         machine = documents["v1alpha1", ""].values["machine"]
         machine.setdefault("kernel", {}).setdefault("modules", []).extend(missing)
     return replace(current, documents=tuple(documents.values()))
-
-
-_REGISTRY_KINDS = ("RegistryMirrorConfig", "RegistryAuthConfig", "RegistryTLSConfig", "ImageVerificationConfig")
-_SETTINGS = (("machine", "registries"), ("ImageVerificationConfig",))
-_PREREQUISITES = (
-    *(("machine", field) for field in ("env", "files", "network")),
-    *((kind,) for kind in ("TrustedRootsConfig", *NETWORK_KINDS)),
-)
-"""What a new mirror may depend on: a proxy, a CA, a name server or a route. These need a reboot or their own gates."""
 
 
 class PullSettings(RolloutPart):

@@ -46,6 +46,13 @@ from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
 
+_RECOVERY_SECONDS = 60.0
+"""How long a node may take to become healthy before a trial, such as after the revert of an earlier one."""
+_MAX_CAUSES = 5
+_PROBES = 3
+"""On how many nodes of a role the pod network is probed, as long as the probes prove nothing."""
+_MANUAL = "docs/how-to/network-changes.md"
+
 
 class EffectGate(EffectCheck):
     """Keeps a config that has failed on one node from the others, also in later updates."""
@@ -184,14 +191,6 @@ def describe_causes(
         *(describe_patch(patches[file]) for file in sorted(patches)),
         *map(describe_removal, dict.fromkeys(removed)),
     ]
-
-
-_RECOVERY_SECONDS = 60.0
-"""How long a node may take to become healthy before a trial, such as after the revert of an earlier one."""
-_MAX_CAUSES = 5
-_PROBES = 3
-"""On how many nodes of a role the pod network is probed, as long as the probes prove nothing."""
-_MANUAL = "docs/how-to/network-changes.md"
 
 
 class NetworkGate(RolloutPart):

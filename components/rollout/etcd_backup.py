@@ -30,6 +30,10 @@ from ..inputs.project_folder import project_folder
 from ..runtime.registry import current_program
 from .context import as_run_error, log_progress, resolve_credentials
 
+_GATED_STEPS = frozenset((MIGRATION, TALOS_UPGRADE, KUBERNETES_UPGRADE))
+_NEVER_REPAIRS = frozenset((MIGRATION, KUBERNETES_UPGRADE))
+"""The steps that need a working etcd anyway."""
+
 
 def snapshot_keys(plan: RenderedStack, state: StateIndex, corrected: Bundle | None = None) -> OwnKeys:
     """Use the secrets that the state will have after this update. ``corrected`` replaces the stored ones."""
@@ -40,11 +44,6 @@ def snapshot_keys(plan: RenderedStack, state: StateIndex, corrected: Bundle | No
     elif stored := secrets.output("machineSecrets") if secrets else None:
         etcd_ca = from_properties(stored).etcd
     return OwnKeys(etcd_ca, plan.config.get(SNAPSHOT_IDENTITY_KEY) or "")
-
-
-_GATED_STEPS = frozenset((MIGRATION, TALOS_UPGRADE, KUBERNETES_UPGRADE))
-_NEVER_REPAIRS = frozenset((MIGRATION, KUBERNETES_UPGRADE))
-"""The steps that need a working etcd anyway."""
 
 
 async def protect_steps(steps: Sequence[str], topology: Topology, state: DeployedState, own: OwnKeys) -> None:

@@ -32,6 +32,13 @@ PASSED_ANNOTATION = "talos-stacks.dev/preflight"
 """Records on the kube-system namespace when the preflight passed. Most checks fail on a half-migrated cluster."""
 _KUBE_SYSTEM = "/api/v1/namespaces/kube-system"
 _WAIVERS = Location(path=("kubeadm", "waivers"))
+_WAIT = WaitOptions(timeout=60)
+"""The control planes share this timeout, and each share must be long enough for a slow one."""
+_HINT = (
+    "run `talos-stacks up --refresh` to record the reverted nodes and continue from there"
+    " (docs/how-to/migrate-from-kubeadm.md#go-back); if the machine was only powered on again, power it off and delete"
+    " its Node"
+)
 
 
 @contextlib.asynccontextmanager
@@ -212,15 +219,6 @@ class SuccessorGate(RolloutPart):
         async with wait_options.client_pool(await self._credentials()) as client_pool:
             for node in joined:
                 await wait_for_successor(NodeRef.of(node), servers, client_pool, wait_options)
-
-
-_WAIT = WaitOptions(timeout=60)
-"""The control planes share this timeout, and each share must be long enough for a slow one."""
-_HINT = (
-    "run `talos-stacks up --refresh` to record the reverted nodes and continue from there"
-    " (docs/how-to/migrate-from-kubeadm.md#go-back); if the machine was only powered on again, power it off and delete"
-    " its Node"
-)
 
 
 async def reject_reverted_nodes(

@@ -26,6 +26,9 @@ from .registry import current_program
 
 _MAX_NAMES = 5
 _ENDPOINT_MANUAL = "docs/how-to/networking.md#kubernetes-api-endpoint"
+_INTERRUPTED = "the update was interrupted, and a node may stay cordoned; run `pulumi up` again to continue"
+_PROBE_SECONDS = 2
+"""The language host kills the program five seconds after its signal."""
 
 
 def name_list(names: Iterable[str]) -> str:
@@ -75,11 +78,6 @@ def log_note(note: str) -> None:
 def log_info(line: str) -> None:
     """Log a line of an operation. If it is only progress, Pulumi omits it from its diagnostics."""
     pulumi.log.info(line, ephemeral=is_ephemeral(line))
-
-
-_INTERRUPTED = "the update was interrupted, and a node may stay cordoned; run `pulumi up` again to continue"
-_PROBE_SECONDS = 2
-"""The language host kills the program five seconds after its signal."""
 
 
 def warn_when_interrupted() -> None:

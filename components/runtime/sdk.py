@@ -41,6 +41,9 @@ _CLEANUPS: dict[asyncio.AbstractEventLoop, list[Callable[[], Awaitable[None]]]] 
 """The Automation API runs several programs in one process, each with its own event loop."""
 _LAST_ACTIONS: dict[asyncio.AbstractEventLoop, contextlib.AsyncExitStack] = {}
 _wait_for_pulumi = stack._wait_for_shutdown
+_TORN_READ = "failed to load checkpoint: EOF"
+"""A file backend truncates the checkpoint's attributes file in each write (``setAttrs`` in gocloud.dev's fileblob)."""
+_PAUSES = (0.02, 0.1, 0.25, 0.5, 1.0, 2.0)
 
 
 def require_pulumi_version() -> None:
@@ -192,11 +195,6 @@ def disable_debug_data() -> None:
     if not os.environ.get(DEBUG_VARIABLE):
         pulumi.log.debug = lambda *_, **__: None
         resource._get_stack_trace = StackTrace
-
-
-_TORN_READ = "failed to load checkpoint: EOF"
-"""A file backend truncates the checkpoint's attributes file in each write (``setAttrs`` in gocloud.dev's fileblob)."""
-_PAUSES = (0.02, 0.1, 0.25, 0.5, 1.0, 2.0)
 
 
 async def read_stack_outputs() -> Any:

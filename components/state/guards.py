@@ -33,6 +33,9 @@ from talos_stacks.topology.platforms import PLATFORMS
 
 from ..runtime.registry import current_program
 
+_INIT_ERROR = "#initerror"
+"""The path that makes Pulumi replace a resource with ``initErrors`` (pkg/resource/deploy/step_generator.go)."""
+
 
 def reject_used_plan(state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""
@@ -144,10 +147,6 @@ def require_refresh_after_failure(
     if not pulumi.runtime.is_dry_run():
         raise pulumi.RunError(f"nothing was changed: {message}")
     pulumi.log.warn(message)
-
-
-_INIT_ERROR = "#initerror"
-"""The path that makes Pulumi replace a resource with ``initErrors`` (pkg/resource/deploy/step_generator.go)."""
 
 
 def replace_failed_creates(resources: Sequence[Resource], retiring: Collection[str]) -> pulumi.ResourceTransformation:

@@ -38,6 +38,12 @@ from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Node, Topology
 
+_Pair = tuple[str, str]
+"""A certificate and its key, in PEM format."""
+_LEAST_VALIDITY = timedelta(days=31)
+"""The Talos provider fetches a kubeconfig again 30 days before it expires, so a renewal waits no longer."""
+_FROM_KUBEADM = ("k8s", "k8s_aggregator", "k8s_service_account", "etcd", "bootstrap_token")
+
 
 class AddressMapping:
     """Sets up the address mapping of this process."""
@@ -63,12 +69,6 @@ class AddressMapping:
         if not address_map.lookup(endpoint.host, endpoint.port):
             return kubeconfig
         return kubeconfig.apply(lambda text: with_server(text, address_map.url(endpoint.host, endpoint.port)))
-
-
-_Pair = tuple[str, str]
-"""A certificate and its key, in PEM format."""
-_LEAST_VALIDITY = timedelta(days=31)
-"""The Talos provider fetches a kubeconfig again 30 days before it expires, so a renewal waits no longer."""
 
 
 class CertRenewal:
@@ -173,9 +173,6 @@ def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationRe
             state[index] = vm
             has_changed = True
     return pulumi.StateMigrationResult(state) if has_changed else None
-
-
-_FROM_KUBEADM = ("k8s", "k8s_aggregator", "k8s_service_account", "etcd", "bootstrap_token")
 
 
 def corrected_secrets(topology: Topology, source: SecretsSource | None, state: StateIndex) -> Bundle | None:

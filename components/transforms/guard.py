@@ -37,9 +37,39 @@ Runner = Callable[[Any, pulumi.ResourceTransformArgs], Awaitable[pulumi.Resource
 """Calls a transform with its arguments."""
 
 _register_transform = _CallbackServicer.register_transform
+NOT_ADDED_TO_ANY = ("deleted_with", "replace_with", "replacement_trigger")
+"""With these, something other than the stack file or ``--replace`` would replace a machine."""
+_NOT_ADDED_TO_COMPONENTS = ("retain_on_delete",)
+"""The children of a component inherit it."""
+NOT_ADDED_TO_OPERATIONS = (
+    *_NOT_ADDED_TO_COMPONENTS,
+    *("delete_before_replace", "id", "ignore_changes", "import_", "replace_on_changes", "urn"),
+)
+"""Each step of a Talos or lifecycle resource is an operation on a node, which these would skip or start unplanned."""
+_LABELS = ("description", "metadata", "tags")
+"""The inputs of a VM that do not affect its node. Pulumi ignores them only as long as no transform sets them."""
+_OPERATION_PACKAGES = ("talos", "talos-lifecycle")
+_INPUT_PATHS = ("ignore_changes", "replace_on_changes")
+_HOOK_KINDS = (
+    *("before_create", "after_create", "before_update", "after_update", "before_delete", "after_delete", "on_error"),
+)
+Args = pulumi.ResourceTransformArgs | pulumi.ResourceTransformationArgs
+Result = pulumi.ResourceTransformResult | pulumi.ResourceTransformationResult
+_PACKAGES = {
+    tokens.COMPONENT_PACKAGE,
+    "talos",
+    "talos-lifecycle",
+    *(token.partition(":")[0] for token in tokens.MACHINES),
+}
+_FIX = (
+    "leave these options as they are in `args.opts`, and add others with `ResourceOptions.merge(args.opts, ...)`"
+    "; keep the tags in `args.props` too (docs/reference/library.md#guarded-options)"
+)
+_SAMPLE_SECONDS = 30
+"""How long the samples may take. An asynchronous transform may wait for something that comes after the component."""
 
 
-def intercept_transforms(is_selected: Selector, run: Runner) -> None:
+def _intercept_transforms(is_selected: Selector, run: Runner) -> None:
     """Let ``run`` call the transforms of the selected resources, also those that the program has registered already.
 
     All other resources keep the SDK's callback, so this is safe for a process that runs several inline programs.
@@ -64,7 +94,7 @@ def intercept_transforms(is_selected: Selector, run: Runner) -> None:
 
 
 @contextmanager
-def without_side_effects() -> Iterator[None]:
+def _without_side_effects() -> Iterator[None]:
     """Make the SDK reject new resources, hooks and function calls, and keep a failed output from failing the program.
 
     Both settings are context variables, so use this in a task of its own.
@@ -180,28 +210,8 @@ GUARDED = (
 )
 """A transform must not remove or change the value that a resource has. It may add to a list."""
 
-NOT_ADDED_TO_ANY = ("deleted_with", "replace_with", "replacement_trigger")
-"""With these, something other than the stack file or ``--replace`` would replace a machine."""
-NOT_ADDED_TO_COMPONENTS = ("retain_on_delete",)
-"""The children of a component inherit it."""
-NOT_ADDED_TO_OPERATIONS = (
-    *NOT_ADDED_TO_COMPONENTS,
-    *("delete_before_replace", "id", "ignore_changes", "import_", "replace_on_changes", "urn"),
-)
-"""Each step of a Talos or lifecycle resource is an operation on a node, which these would skip or start unplanned."""
 
-LABELS = ("description", "metadata", "tags")
-"""The inputs of a VM that do not affect its node. Pulumi ignores them only as long as no transform sets them."""
-
-_OPERATION_PACKAGES = ("talos", "talos-lifecycle")
-_INPUT_PATHS = ("ignore_changes", "replace_on_changes")
-_HOOK_KINDS = (
-    *("before_create", "after_create", "before_update", "after_update", "before_delete", "after_delete", "on_error"),
-)
 _ALL = sorted({*GUARDED, *NOT_ADDED_TO_ANY, *NOT_ADDED_TO_OPERATIONS})
-
-Args = pulumi.ResourceTransformArgs | pulumi.ResourceTransformationArgs
-Result = pulumi.ResourceTransformResult | pulumi.ResourceTransformationResult
 
 
 @dataclass(frozen=True)
@@ -223,7 +233,7 @@ class Declaration:
         options = {name: _values(args.opts, name) for name in _ALL}
         if isinstance(args, pulumi.ResourceTransformArgs):
             del options["parent"]  # Pulumi does not take it from the result.
-        labels = {name: args.props.get(name) for name in LABELS if args.type_ in tokens.MACHINES}
+        labels = {name: args.props.get(name) for name in _LABELS if args.type_ in tokens.MACHINES}
         labels = {name: copy.copy(value) if isinstance(value, list | dict) else value for name, value in labels.items()}
         inputs = set(map(_input_of, args.props))
         tags = None if is_sample else _known_tags(args.props)
@@ -264,7 +274,9 @@ class Declaration:
         package = self.type.partition(":")[0]
         if package in _OPERATION_PACKAGES and option in NOT_ADDED_TO_OPERATIONS:
             return True
-        return option in NOT_ADDED_TO_ANY or (package == tokens.COMPONENT_PACKAGE and option in NOT_ADDED_TO_COMPONENTS)
+        return option in NOT_ADDED_TO_ANY or (
+            package == tokens.COMPONENT_PACKAGE and option in _NOT_ADDED_TO_COMPONENTS
+        )
 
     def _has_effect(self, option: str, value: Any) -> bool:
         """A transform that ignores ``tags`` everywhere does not affect a resource without that input."""
@@ -301,25 +313,11 @@ def _input_of(path: str) -> str:
     return path.lstrip('["').partition(".")[0].partition("[")[0].partition('"')[0].replace("_", "").lower()
 
 
-_PACKAGES = {
-    tokens.COMPONENT_PACKAGE,
-    "talos",
-    "talos-lifecycle",
-    *(token.partition(":")[0] for token in tokens.MACHINES),
-}
-_FIX = (
-    "leave these options as they are in `args.opts`, and add others with `ResourceOptions.merge(args.opts, ...)`"
-    "; keep the tags in `args.props` too (docs/reference/library.md#guarded-options)"
-)
-_SAMPLE_SECONDS = 30
-"""How long the samples may take. An asynchronous transform may wait for something that comes after the component."""
-
-
 class GuardedComponent(pulumi.ComponentResource):
     """A component that programs declare. No transform can switch off a guard of the component or its descendants."""
 
     def __init__(self, type_token: str, name: str, opts: pulumi.ResourceOptions | None) -> None:
-        intercept_transforms(_is_own_registration, _run_transform)
+        _intercept_transforms(_is_own_registration, _run_transform)
         opts = opts or pulumi.ResourceOptions()
         parent = opts.parent or settings.get_root_resource()
         if opts.transformations or (parent and parent._transformations):
@@ -419,7 +417,7 @@ def _accept(function: Any, args: Args, declaration: Declaration, result: Result)
 
 
 async def _try_sample(sample: Sample, transformations: Sequence[Any], transforms: Iterable[Any]) -> None:
-    with without_side_effects():
+    with _without_side_effects():
         for transformation in transformations:
             with suppress(Exception):
                 _call_transformation(transformation, sample.transformation_args(), is_sample=True)

@@ -45,6 +45,9 @@ from ..changes.talos_version import depends_on_pods, nodes_with_new_behavior
 from ..inputs.plan import RenderedStack
 from ..runtime.registry import current_program
 
+T = TypeVar("T")
+_CONCURRENCY = 50
+
 
 async def with_drift(
     stored: DeployedState, state: DeployedState, plan: RenderedStack, replaced: Collection[str]
@@ -134,10 +137,6 @@ async def _without_lost_bootstrap(state: DeployedState, resources: StateIndex, t
         " bootstrapped twice by itself. If the cluster had data, run `talos-stacks etcd restore SNAPSHOT`. To start an"
         f" empty etcd, run `talos-stacks up --replace {shlex.quote(bootstrap.urn)}`"
     )
-
-
-T = TypeVar("T")
-_CONCURRENCY = 50
 
 
 async def observe(change: StackChange, plan: RenderedStack, state: StateIndex) -> tuple[StackChange, RenderedStack]:

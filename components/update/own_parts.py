@@ -43,6 +43,9 @@ from ..runtime.sdk import wait_for_dependencies
 if TYPE_CHECKING:
     from ..rollout.machine_updates import MachineUpdates
 
+_LABELS = frozenset(("annotation", "description", "labels", "metadata", "tags", "tagsAll"))
+"""The inputs whose change stops no machine."""
+
 
 def check_own_parts(plan: RenderedStack, secrets: MachineSecrets | None, images: BootImages | None) -> None:
     """Raise ``pulumi.RunError`` unless the parts were made for this topology."""
@@ -76,10 +79,6 @@ def _check_images(plan: RenderedStack, images: BootImages) -> Iterator[str]:
     lacking = {topology.node(name).image for name, it in plan.schematics.items() if it.id not in images.registered}
     if lacking:
         yield f"BootImages: lack the topology's image {join_names(sorted(lacking))}; {fix}"
-
-
-_LABELS = frozenset(("annotation", "description", "labels", "metadata", "tags", "tagsAll"))
-"""The inputs whose change stops no machine."""
 
 
 @dataclass(frozen=True)

@@ -39,7 +39,7 @@ _CHECKS = {
 }
 
 
-def announce_unknown(unknown: UnknownValues, secrets: Sequence[str]) -> None:
+def _announce_unknown(unknown: UnknownValues, secrets: Sequence[str]) -> None:
     """Log one note, and keep invented values out of later messages. Raises ``pulumi.RunError`` for --save-plan."""
     if not (unknown or secrets):
         return
@@ -106,7 +106,7 @@ class Planning:
             plan = prepare(self._config, topology=values, opts=self._opts, unknown=settings.unknown)
             plan = with_own_parts(plan, self._args.secrets, self._args.images)
             loader.addresses.use(plan.topology)
-        announce_unknown(plan.unknown, self._config.unknown)
+        _announce_unknown(plan.unknown, self._config.unknown)
         postponed = await resolve_depends_on(self._opts) if self._held and self._opts else ()
         dependencies = {*settings.resources, *secret_sources, *postponed}
         return replace(plan, dependencies=dependencies, machines=given.machines), deployed

@@ -29,6 +29,9 @@ from ..runtime.registry import current_program
 from .checks import CheckedChange
 from .shared import SharedResources, config_of
 
+_INPUTS = "inputs"
+"""The key in ``FINISHED`` with the digest of all that the last whole update has read."""
+
 
 def report_differences(change: CheckedChange, shared: SharedResources) -> None:
     """Report the differences once the configs are generated. The command can read only a stack file's topology."""
@@ -53,10 +56,6 @@ def report_differences(change: CheckedChange, shared: SharedResources) -> None:
         send(ProgramReport(differences=differences))
 
     pulumi.Output.all(shared.secrets.bundle, secrets, configs).apply(report)
-
-
-_INPUTS = "inputs"
-"""The key in ``FINISHED`` with the digest of all that the last whole update has read."""
 
 
 def with_inputs(change: CheckedChange, bundle: pulumi.Output[Bundle], finished: pulumi.Input[Any]) -> pulumi.Input[Any]:

@@ -24,6 +24,7 @@ from talos_stacks.machinery.releases.talos_features import has_resolver_document
 from talos_stacks.topology import Node, Topology
 
 ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
+_KIND = "ResolverConfig"
 
 
 def grub_arguments(topology: Topology, node: Node) -> tuple[str, ...]:
@@ -49,9 +50,6 @@ def _missing(patches: NodePatches) -> list[str]:
     *_, uses_image = default, *(entry.text.lower() == "true" for _, entry in patches.fields(*USE_UKI_CMDLINE))
     own = {item.text for entry in lists for item in entry.items}
     return [] if uses_image else [argument for argument in arguments if argument not in own]
-
-
-_KIND = "ResolverConfig"
 
 
 def with_resolver_document(topology: Topology, node: Node, patches: tuple[Patch, ...]) -> tuple[Patch, ...]:

@@ -30,6 +30,10 @@ _IDENTITY_KEYS = ("interface", "name", "vlanId", "path", "network", "deviceSelec
 _ORDERED_KINDS = ("KubeAdmissionControlConfig", "KubeAuthorizerConfig", "LinkAliasConfig")
 """The documents whose order matters. The API server gets two as lists, and a link gets the first alias that matches."""
 _KIND_ORDER = {"removed": 0, "changed": 1, "added": 2}
+_NAME = ("name",)
+_HEADER = {("apiVersion",), ("kind",), _NAME}
+SIGNS = {"removed": "-", "changed": "~", "added": "+"}
+_MAX_VALUE_LENGTH = 240
 
 
 @dataclass(frozen=True)
@@ -84,7 +88,7 @@ def compare(old: Documents, new: Documents) -> tuple[Change, ...]:
     for title in dict.fromkeys((*old, *new)):
         changes.extend(_diff_values(title, (), old.get(title, MISSING), new.get(title, MISSING)))
     changes.extend(_reordered_documents(old, new))
-    return in_display_order(changes)
+    return _in_display_order(changes)
 
 
 def _reordered_documents(old: Documents, new: Documents) -> Iterator[Change]:
@@ -98,7 +102,7 @@ def _reordered_documents(old: Documents, new: Documents) -> Iterator[Change]:
             yield Change(moved, (), old_names, new_names, reordered=True)
 
 
-def in_display_order(changes: Sequence[Change]) -> tuple[Change, ...]:
+def _in_display_order(changes: Sequence[Change]) -> tuple[Change, ...]:
     """Sort changes as `compare` does."""
     return tuple(sorted(changes, key=_sort_key))
 
@@ -203,10 +207,6 @@ def _redacted(value: Any) -> Redacted:
     return value if isinstance(value, Redacted) else Redacted(value)
 
 
-_NAME = ("name",)
-_HEADER = {("apiVersion",), ("kind",), _NAME}
-
-
 def compare_for_display(old: Documents, new: Documents) -> tuple[Change, ...]:
     """Return the changes from ``old`` to ``new``. Only a removed value has the old title of a renamed document."""
     renames = find_renames(old, new)
@@ -215,7 +215,7 @@ def compare_for_display(old: Documents, new: Documents) -> tuple[Change, ...]:
     for title, old_title in renames.items():
         for change in _differences(title, old[old_title], new[title]):
             changes.append(replace(change, document=old_title) if change.kind == "removed" else change)
-    return in_display_order(changes)
+    return _in_display_order(changes)
 
 
 def find_renames(old: Documents, new: Documents) -> dict[str, str]:
@@ -279,10 +279,6 @@ def comparable_pair(
     hidden = None if with_placeholders is None else normalize_configs([with_placeholders], version)[0]
     new = with_secret_paths(desired, secret_paths(desired, hidden))
     return ComparableConfig(live, redact_live(live, new.redacted, secrets)), new
-
-
-SIGNS = {"removed": "-", "changed": "~", "added": "+"}
-_MAX_VALUE_LENGTH = 240
 
 
 def format_change(change: Change) -> str:

@@ -8,6 +8,8 @@ from talos_stacks.machinery.documents import V1ALPHA1_KIND
 from talos_stacks.machinery.yaml.entries import PATCH, Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 
+DELETE = "delete"
+
 
 @dataclass(frozen=True)
 class PatchDocument:
@@ -71,9 +73,6 @@ def _duplicate_keys(entries: Iterable[Entry]) -> Iterator[tuple[Entry, int]]:
 def _document(root: Entry) -> PatchDocument:
     kind, name = root.get("kind"), root.get("name")
     return PatchDocument(root, kind.text if kind else "", name.text if kind and name else "")
-
-
-DELETE = "delete"
 
 
 def deletes_document(document: PatchDocument) -> bool:

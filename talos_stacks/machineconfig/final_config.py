@@ -50,6 +50,27 @@ from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import validation_mode
 
 _COMPONENTS = ("apiServer", "controllerManager", "scheduler", "proxy")
+SampledPaths = dict[tuple[str, Path], str]
+"""The placeholder for each document title and path at which a config has a sample."""
+_FORMATS = {
+    "address": "192.0.2.{}",
+    "addressport": '"192.0.2.{}:1"',
+    "prefix": "192.0.2.{}/32",
+    "mac": '"02:00:00:00:0{:03x}"',
+    "duration": "{}s",
+    "url": '"https://192.0.2.{}"',
+    "base64": '"{:04}"',
+    **dict.fromkeys(("bytes", "oldbytes", "size", "oldsize", "disksize", "diskcondition"), "{}GiB"),
+}
+"""The sample for a number, by Talos type. Other types take the number itself, unless they have fixed values."""
+_CHOICES = {"bool": ("true", "false"), "failovermac": ("active", "follow")}
+_TAGS = {"tag:yaml.org,2002:int": "int", "tag:yaml.org,2002:float": "int", "tag:yaml.org,2002:bool": "bool"}
+"""The type of a secret in a free-form map, by the tag that the patch gives it."""
+_SAMPLE = re.compile(r"true|\d{1,3}(s|GiB)?|(https://)?192\.0\.2\.\d+(/32|:1)?")
+_COUNT = 100
+"""The number of distinct samples. Twice as many still fit into one byte."""
+_RSA_KEY_LENGTH = 3243
+"""Length of the longest private key in a config: a 4096-bit RSA key in PEM format."""
 
 
 def generate_args(
@@ -85,27 +106,6 @@ def argument_sources(topology: Topology, node: Node) -> dict[Path, tuple[Path, .
         ("machine", "type"): ((*node_path, "role"),),
         **{(*path, "image"): (("versions", "kubernetes"),) for path in images},
     }
-
-
-SampledPaths = dict[tuple[str, Path], str]
-"""The placeholder for each document title and path at which a config has a sample."""
-_FORMATS = {
-    "address": "192.0.2.{}",
-    "addressport": '"192.0.2.{}:1"',
-    "prefix": "192.0.2.{}/32",
-    "mac": '"02:00:00:00:0{:03x}"',
-    "duration": "{}s",
-    "url": '"https://192.0.2.{}"',
-    "base64": '"{:04}"',
-    **dict.fromkeys(("bytes", "oldbytes", "size", "oldsize", "disksize", "diskcondition"), "{}GiB"),
-}
-"""The sample for a number, by Talos type. Other types take the number itself, unless they have fixed values."""
-_CHOICES = {"bool": ("true", "false"), "failovermac": ("active", "follow")}
-_TAGS = {"tag:yaml.org,2002:int": "int", "tag:yaml.org,2002:float": "int", "tag:yaml.org,2002:bool": "bool"}
-"""The type of a secret in a free-form map, by the tag that the patch gives it."""
-_SAMPLE = re.compile(r"true|\d{1,3}(s|GiB)?|(https://)?192\.0\.2\.\d+(/32|:1)?")
-_COUNT = 100
-"""The number of distinct samples. Twice as many still fit into one byte."""
 
 
 def with_samples(patches: Sequence[Patch], *, varied: str = "") -> tuple[Patch, ...]:
@@ -191,10 +191,6 @@ def _sample(type_name: str, index: int, *, is_varied: bool) -> str:
     if type_name in _CHOICES:
         return _CHOICES[type_name][is_varied]
     return _FORMATS.get(type_name, "{}").format(1 + index % _COUNT + is_varied * _COUNT)
-
-
-_RSA_KEY_LENGTH = 3243
-"""Length of the longest private key in a config: a 4096-bit RSA key in PEM format."""
 
 
 @dataclass(frozen=True)

@@ -38,8 +38,22 @@ Secrets = dict[str, dict[str, Any]]
 _GITOPS_KEYS = ("controlplane/68-argocd-key.yaml", "controlplane/68-flux-key.yaml")
 _KIND = re.compile(r"kind[\"']?\s*:\s*[\"']?Secret\b")
 """Spares parsing the documents that cannot be Secrets, such as large CRDs."""
-DATA_KEYS = ("data", "stringData")
+_DATA_KEYS = ("data", "stringData")
 _BOOLEANS = (("immutable",), *(("metadata", "ownerReferences", key) for key in ("controller", "blockOwnerDeletion")))
+_BUILT_IN_KINDS = """APIService ClusterRole ClusterRoleBinding ConfigMap CronJob CSIDriver DaemonSet Deployment
+    Endpoints EndpointSlice HorizontalPodAutoscaler Ingress IngressClass Job Lease LimitRange
+    MutatingWebhookConfiguration Namespace NetworkPolicy PersistentVolume PersistentVolumeClaim Pod PodDisruptionBudget
+    PriorityClass ReplicaSet ResourceQuota Role RoleBinding RuntimeClass Secret Service ServiceAccount StatefulSet
+    StorageClass ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding ValidatingWebhookConfiguration"""
+_TYPED_KINDS = frozenset(_BUILT_IN_KINDS.split())
+_FREE_LISTS = ("args", "command")
+_FREE_MAPS = ("annotations", "binaryData", "data", "options", "parameters", "volumeAttributes")
+_FREE_PAIRS = (["env", "value"], ["httpHeaders", "value"])
+_LABEL_MAPS = frozenset(("labels", "matchLabels", "nodeSelector", "selector", *NAMES_A_KEY))
+_SMALL_NUMBER = re.compile(r"[0-9]{1,4}")
+_FLAG_BEFORE_VALUE = re.compile(r"--?[\w.-]+")
+_PUBLIC_KEYS = ("caBundle", "uid")
+"""The keys whose values are encoded like secrets, but are public."""
 
 
 def split_manifest(manifest: Patch) -> tuple[Patch | None, Patch | None]:
@@ -110,7 +124,7 @@ def _has_only_secrets(manifest: str) -> bool:
 
 def _is_secret(item: Entry) -> bool:
     """One without data hides nothing, and a token Secret must stay behind its ServiceAccount or it is deleted."""
-    has_data = any((data := item.get(key)) and not data.is_empty for key in DATA_KEYS)
+    has_data = any((data := item.get(key)) and not data.is_empty for key in _DATA_KEYS)
     return (_text(item, "apiVersion"), _text(item, "kind")) == ("v1", "Secret") and has_data
 
 
@@ -154,24 +168,8 @@ def _plain(entry: Entry, path: tuple[str, ...] = ()) -> Any:
     if isinstance(entry.node, SequenceNode):
         return [_plain(item, path) for item in entry.items]
     if entry.is_empty:
-        return "" if len(path) == 2 and path[0] in DATA_KEYS else None
+        return "" if len(path) == 2 and path[0] in _DATA_KEYS else None
     return entry.text.lower() in ("true", "yes", "on") if path in _BOOLEANS else entry.text
-
-
-_BUILT_IN_KINDS = """APIService ClusterRole ClusterRoleBinding ConfigMap CronJob CSIDriver DaemonSet Deployment
-    Endpoints EndpointSlice HorizontalPodAutoscaler Ingress IngressClass Job Lease LimitRange
-    MutatingWebhookConfiguration Namespace NetworkPolicy PersistentVolume PersistentVolumeClaim Pod PodDisruptionBudget
-    PriorityClass ReplicaSet ResourceQuota Role RoleBinding RuntimeClass Secret Service ServiceAccount StatefulSet
-    StorageClass ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding ValidatingWebhookConfiguration"""
-_TYPED_KINDS = frozenset(_BUILT_IN_KINDS.split())
-_FREE_LISTS = ("args", "command")
-_FREE_MAPS = ("annotations", "binaryData", "data", "options", "parameters", "volumeAttributes")
-_FREE_PAIRS = (["env", "value"], ["httpHeaders", "value"])
-_LABEL_MAPS = frozenset(("labels", "matchLabels", "nodeSelector", "selector", *NAMES_A_KEY))
-_SMALL_NUMBER = re.compile(r"[0-9]{1,4}")
-_FLAG_BEFORE_VALUE = re.compile(r"--?[\w.-]+")
-_PUBLIC_KEYS = ("caBundle", "uid")
-"""The keys whose values are encoded like secrets, but are public."""
 
 
 @dataclass(frozen=True)
@@ -206,7 +204,7 @@ def secrets_of(root: Entry) -> Iterator[Entry]:
         kind = _text_at(entry, "kind")
         if kind == "SecretList":  # its items need no kind
             yield from entry.items_at("items")
-        elif kind == "Secret" and any(map(entry.get, DATA_KEYS)):
+        elif kind == "Secret" and any(map(entry.get, _DATA_KEYS)):
             yield entry
 
 
@@ -223,7 +221,7 @@ def values_of(root: Entry) -> Iterator[ManifestValue]:
     for secret in secrets_of(root):
         owner = _text_at(secret, "metadata", "name")
         for section in secret.keys:
-            for entry in section.walk() if section.path[-1] in DATA_KEYS else ():
+            for entry in section.walk() if section.path[-1] in _DATA_KEYS else ():
                 if entry.text and not entry.is_empty:
                     yield ManifestValue(entry, owner, str(entry.path[-1]), is_secret_data=True, may_be_secret=True)
 

@@ -25,6 +25,10 @@ _DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0", "", None)
 DEFAULT_METRIC = 1024
 LinkReference = str | Mapping[str, Any]
 """A link's name or alias, or a device selector."""
+_DHCP_ROUTE_METRIC = 2048
+"""The metric of a default route from DHCP. It ranks below the node's own default route, which has 1024."""
+_SELECTORS = {"mac": "hardwareAddr", "bus_path": "busPath", "driver": "driver"}
+_CEL_FIELDS = {"mac": "mac(link.hardware_addr)", "bus_path": "link.bus_path", "driver": "link.driver"}
 
 
 @dataclass(frozen=True)
@@ -135,12 +139,6 @@ def _gateways(link: Mapping[str, Any], destination: str) -> tuple[str, ...]:
         if route and route.get("gateway") and route.get(destination) in _DEFAULT_DESTINATIONS
     ]
     return tuple(route["gateway"] for route in sorted(routes, key=lambda route: route.get("metric") or DEFAULT_METRIC))
-
-
-_DHCP_ROUTE_METRIC = 2048
-"""The metric of a default route from DHCP. It ranks below the node's own default route, which has 1024."""
-_SELECTORS = {"mac": "hardwareAddr", "bus_path": "busPath", "driver": "driver"}
-_CEL_FIELDS = {"mac": "mac(link.hardware_addr)", "bus_path": "link.bus_path", "driver": "link.driver"}
 
 
 def bond_members(bond: Bond, prefix: str = "port") -> list[dict[str, str]]:

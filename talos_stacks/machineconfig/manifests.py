@@ -26,6 +26,15 @@ from talos_stacks.topology import Topology
 SECRETS_SUFFIX = ".secrets"
 """Ends the name of the manifest that has the Secrets of another one."""
 ObjectsByManifest = dict[str, list[dict[str, Any]]]
+_HEADER = "cluster:\n  inlineManifests:\n    - name: {name}\n      contents: |2\n"
+_NODE_VARIABLE_ERRORS = ("node is not defined", "facts is not defined")
+_NO_NODE_VARIABLES = (
+    "cannot use node or facts, because all control planes get the same manifests",
+    "use the cluster variable instead",
+)
+_SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
+_SECRET = re.compile(r"^ *\"?kind\"?: \"?Secret\b", re.MULTILINE)
+_INDENT = " " * 8
 
 
 def bootstrap_objects(patches: Iterable[Patch], values: Mapping[str, str]) -> ObjectsByManifest:
@@ -46,7 +55,7 @@ def identity_of(item: Mapping[str, Any]) -> dict[str, Any]:
     return {"apiVersion": item.get("apiVersion"), "kind": item.get("kind"), "metadata": metadata}
 
 
-def check_identities(manifest: Patch) -> Iterator[Finding]:
+def _check_identities(manifest: Patch) -> Iterator[Finding]:
     """Reject an object that only a secret names, because the state lists these objects to keep them from pruning."""
     if not manifest.secrets:
         return
@@ -75,17 +84,6 @@ def _read(patch: Patch, values: Mapping[str, str]) -> Iterator[tuple[str, list[A
                 raise FindingsError([redact_finding(Finding(Location(patch.file), "", ""), message, [patch])])
             objects = filled
         yield name, objects
-
-
-_HEADER = "cluster:\n  inlineManifests:\n    - name: {name}\n      contents: |2\n"
-_NODE_VARIABLE_ERRORS = ("node is not defined", "facts is not defined")
-_NO_NODE_VARIABLES = (
-    "cannot use node or facts, because all control planes get the same manifests",
-    "use the cluster variable instead",
-)
-_SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
-_SECRET = re.compile(r"^ *\"?kind\"?: \"?Secret\b", re.MULTILINE)
-_INDENT = " " * 8
 
 
 @dataclass
@@ -134,7 +132,7 @@ def _add(
         withheld = [_as_inline_manifest(f"{name}{SECRETS_SUFFIX}", secrets)] if secrets else []
         if is_bootstrap_only:
             patches.bootstrap += [*inline, *withheld]
-            patches.errors += check_identities(manifest)
+            patches.errors += _check_identities(manifest)
         else:
             patches.inline += inline
             patches.secrets += withheld

@@ -34,6 +34,7 @@ NETWORK_FIELDS: Mapping[str, object] = {"interfaces": [], "kubespan": {}}
 """The keys of ``machine.network`` for the same settings, each with its empty value."""
 _FIREWALL_KINDS = ("NetworkDefaultActionConfig", "NetworkRuleConfig")
 _PATH_DEPTH = 3
+_LOOPBACK = "lo"
 
 
 def network_changes(old: Documents, new: Documents) -> tuple[Change, ...]:
@@ -133,9 +134,6 @@ def _network_of(side: Documents) -> Documents:
     fields = {name: get(network, name) or empty for name, empty in NETWORK_FIELDS.items()}
     documents = {title: values for title, values in side.items() if title.partition("/")[0] in NETWORK_KINDS}
     return {MAIN: {"machine": {"network": fields}}, **documents}
-
-
-_LOOPBACK = "lo"
 
 
 def has_static_address(config: Configuration, address: str) -> bool:

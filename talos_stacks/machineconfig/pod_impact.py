@@ -25,6 +25,79 @@ from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.role import ROLE_ANNOTATION
 
+_UNLESS = "unless another control plane node runs it"
+_SWITCHES = {
+    ("cluster", "coreDNS", "disabled"): (
+        "turns CoreDNS off, and pods resolve no names once it is deleted",
+        "first run another DNS server at the kubelet's clusterDNS address",
+    ),
+    ("machine", "controlPlane", "scheduler", "disabled"): (
+        f"turns the scheduler off, so new pods stay Pending {_UNLESS}",
+        "keep it on at least one",
+    ),
+    ("machine", "controlPlane", "controllerManager", "disabled"): (
+        f"turns the controller manager off, so no pod is replaced {_UNLESS}",
+        "keep it on at least one",
+    ),
+}
+_PLUGINS = ("cluster", "apiServer", "admissionControl")
+_MANIFESTS = ("cluster", "inlineManifests")
+_LEVELS = ("privileged", "baseline", "restricted")
+_ENFORCE = "pod-security.kubernetes.io/enforce"
+_NOT_RECREATED = "so pods that violate it keep running, but are not recreated after a drain or a rollout"
+_DRY_RUN = f"first find them with `kubectl label --dry-run=server --overwrite namespace NAME {_ENFORCE}=LEVEL`"
+_KUBELET = ("machine", "kubelet")
+_CLUSTER_DNS = (*_KUBELET, "clusterDNS")
+_DEFAULT_MAX_PODS = "110"
+_NO_LONGER_FIT = "so the restarted kubelet stops the pods that no longer fit, whatever their disruption budgets"
+_THRESHOLDS = {
+    "systemReserved": f"reserves more, {_NO_LONGER_FIT}",
+    "kubeReserved": f"reserves more, {_NO_LONGER_FIT}",
+    "evictionHard": "has a higher threshold, so the kubelet evicts pods earlier, whatever their disruption budgets",
+    "evictionSoft": "has a higher threshold, so the kubelet evicts pods earlier, whatever their disruption budgets",
+}
+"""The maps in which a higher amount leaves less for pods."""
+_MANAGER_POLICIES = ("cpuManagerPolicy", "memoryManagerPolicy", "topologyManagerPolicy")
+_AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)(%|m|[kMGT]|[KMGT]i|)")
+_FACTORS = {
+    "%": 1,
+    "m": 0.001,
+    "": 1,
+    **{unit: 1000**power for power, unit in enumerate("kMGT", 1)},
+    **{f"{unit}i": 1024**power for power, unit in enumerate("KMGT", 1)},
+}
+_SYSTEM_PORTS = frozenset((TALOS_API_PORT, KUBERNETES_API_PORT, 2379, 2380, 10250, 50001))
+"""With etcd, the kubelet and trustd. No pod listens on these, and ``firewall-locks-out`` checks who may reach them."""
+_EVERYONE = (network_span("0.0.0.0/0"), network_span("::/0"))
+_HOST_DNS = ("machine", "features", "hostDNS")
+_NAMESERVERS = ("machine", "network", "nameservers")
+_KUBE_PRISM = ("machine", "features", "kubePrism")
+_KUBE_PRISM_PORT = 7445
+_KUBESPAN = ("machine", "network", "kubespan")
+_FLANNEL = "KubeFlannelCNIConfig"
+_NETWORK_POLICIES = ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled")
+_REBOOT = "afterward, run `talos-stacks reboot --all`"
+_TAINTS, _LABELS = ("machine", "nodeTaints"), ("machine", "nodeLabels")
+_ANNOTATIONS = ("machine", "nodeAnnotations")
+_REGISTERED_TAINTS = ("machine", "kubelet", "extraConfig", "registerWithTaints")
+_OF_CONTROL_PLANES = (
+    "node-role.kubernetes.io/control-plane",
+    "node.kubernetes.io/exclude-from-external-load-balancers",
+)
+"""These follow ``allowSchedulingOnControlPlanes``, which has its own rule, and only some forms spell them out."""
+_MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
+_KUBELET_MOUNTS = ("machine", "kubelet", "extraMounts")
+_VOLUMES = "/var/mnt/"
+"""Talos itself shows the kubelet what is mounted here (system/services/kubelet.go)."""
+_REGISTRIES = ("machine", "registries", "config")
+_NO_PULL = "so a pod whose image needs it cannot start, unless the node may use a copy that it has"
+_NEEDED_ENTRIES: dict[tuple[str, ...], tuple[tuple[str, ...], str]] = {
+    ("machine", "pods"): (("metadata", "name"), "loses a static pod, which stops"),
+    ("machine", "seccompProfiles"): (("name",), "loses a profile, so a container that uses it cannot start again"),
+    ("machine", "kubelet", "credentialProviderConfig", "providers"): (("name",), f"loses a provider, {_NO_PULL}"),
+}
+"""The lists whose entries pods can depend on, each with the key that names an entry, and the effect of a removal."""
+
 
 @dataclass(frozen=True)
 class PodImpact:
@@ -71,30 +144,7 @@ def as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
-_UNLESS = "unless another control plane node runs it"
-_SWITCHES = {
-    ("cluster", "coreDNS", "disabled"): (
-        "turns CoreDNS off, and pods resolve no names once it is deleted",
-        "first run another DNS server at the kubelet's clusterDNS address",
-    ),
-    ("machine", "controlPlane", "scheduler", "disabled"): (
-        f"turns the scheduler off, so new pods stay Pending {_UNLESS}",
-        "keep it on at least one",
-    ),
-    ("machine", "controlPlane", "controllerManager", "disabled"): (
-        f"turns the controller manager off, so no pod is replaced {_UNLESS}",
-        "keep it on at least one",
-    ),
-}
-_PLUGINS = ("cluster", "apiServer", "admissionControl")
-_MANIFESTS = ("cluster", "inlineManifests")
-_LEVELS = ("privileged", "baseline", "restricted")
-_ENFORCE = "pod-security.kubernetes.io/enforce"
-_NOT_RECREATED = "so pods that violate it keep running, but are not recreated after a drain or a rollout"
-_DRY_RUN = f"first find them with `kubectl label --dry-run=server --overwrite namespace NAME {_ENFORCE}=LEVEL`"
-
-
-def find_disabled_components(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_disabled_components(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a component that pods need, and that is turned off."""
     for field, (consequence, hint) in _SWITCHES.items():
         was_disabled, is_disabled = pair.values(*field)
@@ -102,7 +152,7 @@ def find_disabled_components(pair: ConfigPair) -> Iterator[PodImpact]:
             yield pair.impact(field, consequence, hint)
 
 
-def find_stricter_pod_security(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_stricter_pod_security(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a stricter default level of Pod Security, or an exemption that ends."""
     (_, old), (field, new) = _pod_security(pair.old), _pod_security(pair.new)
     if _strictness(get(new, "defaults", "enforce")) > _strictness(get(old, "defaults", "enforce")):
@@ -111,7 +161,7 @@ def find_stricter_pod_security(pair: ConfigPair) -> Iterator[PodImpact]:
         yield pair.impact(field, f"ends an exemption from Pod Security, {_NOT_RECREATED}", _DRY_RUN)
 
 
-def find_stricter_namespaces(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_stricter_namespaces(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a Namespace of a manifest whose Pod Security level gets stricter, as with a chart's ``podSecurity``."""
     old, new = (
         {str(get(item, "contents")): index for index, item in enumerate(as_list(manifests))}
@@ -155,29 +205,7 @@ def _namespaces(manifest: str) -> Iterator[tuple[str, Any]]:
             yield str(get(item, "metadata", "name")), get(item, "metadata", "labels", _ENFORCE)
 
 
-_KUBELET = ("machine", "kubelet")
-_CLUSTER_DNS = (*_KUBELET, "clusterDNS")
-_DEFAULT_MAX_PODS = "110"
-_NO_LONGER_FIT = "so the restarted kubelet stops the pods that no longer fit, whatever their disruption budgets"
-_THRESHOLDS = {
-    "systemReserved": f"reserves more, {_NO_LONGER_FIT}",
-    "kubeReserved": f"reserves more, {_NO_LONGER_FIT}",
-    "evictionHard": "has a higher threshold, so the kubelet evicts pods earlier, whatever their disruption budgets",
-    "evictionSoft": "has a higher threshold, so the kubelet evicts pods earlier, whatever their disruption budgets",
-}
-"""The maps in which a higher amount leaves less for pods."""
-_MANAGER_POLICIES = ("cpuManagerPolicy", "memoryManagerPolicy", "topologyManagerPolicy")
-_AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)(%|m|[kMGT]|[KMGT]i|)")
-_FACTORS = {
-    "%": 1,
-    "m": 0.001,
-    "": 1,
-    **{unit: 1000**power for power, unit in enumerate("kMGT", 1)},
-    **{f"{unit}i": 1024**power for power, unit in enumerate("KMGT", 1)},
-}
-
-
-def find_lower_limits(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_lower_limits(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a limit that leaves less room for pods."""
     hint = "first make sure that the node's pods fit, or drain it"
     field, old, new = _setting(pair, "maxPods")
@@ -193,7 +221,7 @@ def find_lower_limits(pair: ConfigPair) -> Iterator[PodImpact]:
             yield pair.impact(field, consequence, hint)
 
 
-def find_new_policies(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_new_policies(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a change of the rules by which the kubelet admits pods."""
     for key in _MANAGER_POLICIES:
         field, old, new = _setting(pair, key)
@@ -206,7 +234,7 @@ def find_new_policies(pair: ConfigPair) -> Iterator[PodImpact]:
         yield pair.impact(field, consequence, "first make sure that no pod sets it")
 
 
-def find_new_cluster_dns(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_new_cluster_dns(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a DNS server that new pods no longer get. A pod's resolv.conf is written once."""
     field, old, new = _setting(pair, "clusterDNS")
     own = pair.values(*_CLUSTER_DNS)
@@ -252,20 +280,7 @@ def _may_exceed(amount: Any, other: Any) -> bool:
     return size > other_size or (size > 0 and (left[2] == "%") != (right[2] == "%"))
 
 
-_SYSTEM_PORTS = frozenset((TALOS_API_PORT, KUBERNETES_API_PORT, 2379, 2380, 10250, 50001))
-"""With etcd, the kubelet and trustd. No pod listens on these, and ``firewall-locks-out`` checks who may reach them."""
-_EVERYONE = (network_span("0.0.0.0/0"), network_span("::/0"))
-_HOST_DNS = ("machine", "features", "hostDNS")
-_NAMESERVERS = ("machine", "network", "nameservers")
-_KUBE_PRISM = ("machine", "features", "kubePrism")
-_KUBE_PRISM_PORT = 7445
-_KUBESPAN = ("machine", "network", "kubespan")
-_FLANNEL = "KubeFlannelCNIConfig"
-_NETWORK_POLICIES = ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled")
-_REBOOT = "afterward, run `talos-stacks reboot --all`"
-
-
-def find_closed_ports(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_closed_ports(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a firewall that starts to block, or that no longer lets a client reach a port of a workload."""
     old, new = RuleSet.of(pair.old), RuleSet.of(pair.new)
     if new.blocks and not old.blocks:
@@ -283,7 +298,7 @@ def find_closed_ports(pair: ConfigPair) -> Iterator[PodImpact]:
                 yield PodImpact(ConfigPath(rule.title), consequence, "first make sure that nothing uses those ports")
 
 
-def find_lost_resolvers(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_lost_resolvers(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a resolver that goes away while CoreDNS uses it. Its pods keep the resolvers that they started with."""
     hint = "afterward, run `kubectl -n kube-system rollout restart deployment coredns`"
     old_forwards, new_forwards = (
@@ -297,7 +312,7 @@ def find_lost_resolvers(pair: ConfigPair) -> Iterator[PodImpact]:
         yield pair.impact(_NAMESERVERS, "loses a server that the running pods of CoreDNS keep using", hint)
 
 
-def find_moved_kube_prism(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_moved_kube_prism(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a KubePrism that stops listening on its port."""
     old, new = (
         get(settings, "enabled") and (get(settings, "port") or _KUBE_PRISM_PORT)
@@ -311,7 +326,7 @@ def find_moved_kube_prism(pair: ConfigPair) -> Iterator[PodImpact]:
         yield pair.impact(_KUBE_PRISM, consequence, "change their address too, such as Cilium's k8sServicePort")
 
 
-def find_new_kubespan(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_new_kubespan(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a change of the path that the traffic between pods takes."""
     old, new = pair.maps(*_KUBESPAN)
     if old.get("enabled") and not new.get("enabled"):
@@ -322,7 +337,7 @@ def find_new_kubespan(pair: ConfigPair) -> Iterator[PodImpact]:
         yield pair.impact(_KUBESPAN, consequence, f"check the CNI's MTU, and {_REBOOT}")
 
 
-def find_new_flannel_settings(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_new_flannel_settings(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a change of Flannel's backend, which is in a ConfigMap that restarts no pod, or new network policies."""
     old, new = (values_by_title(config).get(_FLANNEL) for config in (pair.old, pair.new))
     for key in ("backendType", "backendPort", "backendMTU", "backendExtraConfig"):
@@ -347,29 +362,7 @@ def _loses_client(rule: NetworkRule, old: RuleSet, new: RuleSet) -> bool:
     return any(old.accepts_ports_of(client, rule) and not new.accepts_ports_of(client, rule) for client in clients)
 
 
-_TAINTS, _LABELS = ("machine", "nodeTaints"), ("machine", "nodeLabels")
-_ANNOTATIONS = ("machine", "nodeAnnotations")
-_REGISTERED_TAINTS = ("machine", "kubelet", "extraConfig", "registerWithTaints")
-_OF_CONTROL_PLANES = (
-    "node-role.kubernetes.io/control-plane",
-    "node.kubernetes.io/exclude-from-external-load-balancers",
-)
-"""These follow ``allowSchedulingOnControlPlanes``, which has its own rule, and only some forms spell them out."""
-_MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
-_KUBELET_MOUNTS = ("machine", "kubelet", "extraMounts")
-_VOLUMES = "/var/mnt/"
-"""Talos itself shows the kubelet what is mounted here (system/services/kubelet.go)."""
-_REGISTRIES = ("machine", "registries", "config")
-_NO_PULL = "so a pod whose image needs it cannot start, unless the node may use a copy that it has"
-_NEEDED_ENTRIES: dict[tuple[str, ...], tuple[tuple[str, ...], str]] = {
-    ("machine", "pods"): (("metadata", "name"), "loses a static pod, which stops"),
-    ("machine", "seccompProfiles"): (("name",), "loses a profile, so a container that uses it cannot start again"),
-    ("machine", "kubelet", "credentialProviderConfig", "providers"): (("name",), f"loses a provider, {_NO_PULL}"),
-}
-"""The lists whose entries pods can depend on, each with the key that names an entry, and the effect of a removal."""
-
-
-def find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a new taint that evicts pods, or that keeps them from returning to the node."""
     old, new = _taints(pair.old), _taints(pair.new)
     hint = "first give a toleration to the pods that must stay"
@@ -384,7 +377,7 @@ def find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
             yield pair.impact(field, consequence, hint)
 
 
-def find_lost_labels(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_lost_labels(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a label that is removed or gets another value."""
     for field, prefix in ((_LABELS, ""), (_ANNOTATIONS, ROLE_ANNOTATION)):
         old, new = pair.maps(*field)
@@ -418,7 +411,7 @@ def find_lost_storage(pair: ConfigPair) -> Iterator[PodImpact]:
         yield pair.impact(_KUBELET_MOUNTS, consequence, hint)
 
 
-def find_lost_pod_support(pair: ConfigPair) -> Iterator[PodImpact]:
+def _find_lost_pod_support(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a removed static pod, and a removed file or registry setting that pods need in order to start."""
     hint = "first make sure that no pod needs it"
     for field, (name, consequence) in _NEEDED_ENTRIES.items():
@@ -451,23 +444,23 @@ def runs_ordinary_pods(config: Configuration) -> bool:
 
 _Finder = Callable[[ConfigPair], Iterator[PodImpact]]
 _ON_EVERY_NODE: tuple[_Finder, ...] = (
-    find_taints,
-    find_lost_labels,
+    _find_taints,
+    _find_lost_labels,
     find_lost_storage,
-    find_lost_pod_support,
-    find_lower_limits,
-    find_new_policies,
-    find_new_cluster_dns,
-    find_closed_ports,
-    find_lost_resolvers,
-    find_moved_kube_prism,
-    find_new_kubespan,
+    _find_lost_pod_support,
+    _find_lower_limits,
+    _find_new_policies,
+    _find_new_cluster_dns,
+    _find_closed_ports,
+    _find_lost_resolvers,
+    _find_moved_kube_prism,
+    _find_new_kubespan,
 )
 _ON_CONTROL_PLANES: tuple[_Finder, ...] = (
-    find_disabled_components,
-    find_stricter_pod_security,
-    find_stricter_namespaces,
-    find_new_flannel_settings,
+    _find_disabled_components,
+    _find_stricter_pod_security,
+    _find_stricter_namespaces,
+    _find_new_flannel_settings,
 )
 
 

@@ -18,8 +18,8 @@ from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node, Topology
 
 FLANNEL, KUBE_PROXY = "Talos's Flannel", "kube-proxy"
-CNI_NAME = ("cluster", "network", "cni", "name")
-PROXY_DISABLED = ("cluster", "proxy", "disabled")
+_CNI_NAME = ("cluster", "network", "cni", "name")
+_PROXY_DISABLED = ("cluster", "proxy", "disabled")
 
 _UNKNOWN_CNI = "the CNI of a manifest"
 _CNIS = {
@@ -62,10 +62,10 @@ class NetworkPart:
 def network_parts(config: Configuration) -> list[NetworkPart]:
     """Return Talos's Flannel and kube-proxy if a control plane's config has them, and all its manifests."""
     parts = []
-    if (config.find(*CNI_NAME) or "flannel") == "flannel":
-        parts.append(NetworkPart(CNI_NAME, cni=FLANNEL))
-    if not config.find(*PROXY_DISABLED):
-        parts.append(NetworkPart(PROXY_DISABLED, service_proxy=KUBE_PROXY))
+    if (config.find(*_CNI_NAME) or "flannel") == "flannel":
+        parts.append(NetworkPart(_CNI_NAME, cni=FLANNEL))
+    if not config.find(*_PROXY_DISABLED):
+        parts.append(NetworkPart(_PROXY_DISABLED, service_proxy=KUBE_PROXY))
     for index, item in enumerate(config.find(*_INLINE) or ()):
         name, text = str(get(item, "name")), str(get(item, "contents") or "")
         parts.append(replace(_part_of_text(name, text), path=(*_INLINE, index)))

@@ -113,6 +113,11 @@ _PUBLIC_TEXTS = """
 """The settings with strings whose format Talos, the topology or the kernel determines."""
 _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())
 _PUBLIC_DOCUMENT_KEYS = frozenset(("apiVersion", "kind", "name", "hostname"))
+_VARIABLES = ("env", "variables")
+"""The keys of environment variable maps."""
+_TEXTS = ("environment", "content", "contents")
+"""The keys of NAME=value lists and of file contents."""
+_SECRET_DATA_KEYS = ("stringData", "data")
 
 
 @dataclass(frozen=True, eq=False)
@@ -380,13 +385,6 @@ def _redacted_below(path: Path, value: Any, secret_paths: Mapping[Path, bool]) -
     if isinstance(value, list):
         return [_redacted_below((*path, index), item, secret_paths) for index, item in enumerate(value)]
     return value
-
-
-_VARIABLES = ("env", "variables")
-"""The keys of environment variable maps."""
-_TEXTS = ("environment", "content", "contents")
-"""The keys of NAME=value lists and of file contents."""
-_SECRET_DATA_KEYS = ("stringData", "data")
 
 
 def find_plaintext_secrets(document: PatchDocument) -> Iterator[Entry]:

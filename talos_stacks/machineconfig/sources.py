@@ -27,6 +27,14 @@ from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.lock import ProjectLock, read_lock
 from talos_stacks.topology import Topology
 
+_MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
+_READS_ANY_KEY = re.compile(
+    r"\b(?:for|set|with)\b[^%]*\.data\b(?!\s*[.\[])|\.data\s*\||\.data\[\s*[^'\"\s]|\.data\.(?:items|keys|values)\b"
+)
+"""Template code that reads a ``data`` mapping without naming a key."""
+_LISTED_FILES = 3
+_HINT = "remove files or make them smaller, and install large manifests after the cluster is up"
+
 
 class Sources:
     """The patch files of a project. Each is listed and read once, however many nodes are rendered.
@@ -218,13 +226,6 @@ def _siblings(root: Path, missing: Path) -> list[str]:
     return sorted(path.relative_to(root).as_posix() for path in folder.glob("*") if path.is_file())[:5]
 
 
-_MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
-_READS_ANY_KEY = re.compile(
-    r"\b(?:for|set|with)\b[^%]*\.data\b(?!\s*[.\[])|\.data\s*\||\.data\[\s*[^'\"\s]|\.data\.(?:items|keys|values)\b"
-)
-"""Template code that reads a ``data`` mapping without naming a key."""
-
-
 def find_unused_data(topology: Topology, sources: Sources) -> Iterator[Finding]:
     """Report each ``data`` key that appears in no template, once for all nodes that have it."""
     paths: dict[tuple[str, str], KeyPath] = {}
@@ -254,10 +255,6 @@ def _read_or_skip(path: Path) -> str:
         return limits.read_text(path, _MAX_TEMPLATE_BYTES, errors="replace")
     except OSError:  # reported when the file is rendered
         return ""
-
-
-_LISTED_FILES = 3
-_HINT = "remove files or make them smaller, and install large manifests after the cluster is up"
 
 
 class TotalSizeError(FindingsError):

@@ -68,6 +68,8 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.claims import SHARED_WITH_STACK
 
 S = TypeVar("S")
+_UNRENDERED = "template-in-plain-file"
+_MERGE_FAILED = "cannot-be-merged"
 
 
 @dataclass(frozen=True)
@@ -108,7 +110,6 @@ def docstring_summary(function: Callable[..., object]) -> str:
     return " ".join((inspect.getdoc(function) or "").partition("\n\n")[0].split())
 
 
-_UNRENDERED = "template-in-plain-file"
 PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
     Check(_UNRENDERED, structure.check_template_suffix, per_patch=True),
     Check("yaml", structure.check_yaml_syntax, per_patch=True),
@@ -290,7 +291,6 @@ _WARNING_IDS = frozenset(
     )
 )
 
-_MERGE_FAILED = "cannot-be-merged"
 CHECKS: Mapping[str, str] = {
     **{check.id: check.summary for check in (*PATCH_CHECKS, *WARNING_CHECKS)},
     _MERGE_FAILED: "Reject a patch that the Talos provider cannot merge into the machine config.",

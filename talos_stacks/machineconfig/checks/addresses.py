@@ -23,6 +23,14 @@ _WITHOUT_UPLINK = ("DummyLinkConfig", "WireguardConfig", "VethConfig")
 _UPLINKS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "DHCPv4Config", "DHCPv6Config")
 _PLATFORM_INSTALLER = re.compile(r"/(?!metal-)[\w-]+-installer\b")
 """The Image Factory's installer for a platform that can configure the network through its metadata."""
+_DEVICES = ("machine", "network", "interfaces", "*")
+_LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
+_DHCP_KINDS = ("DHCPv4Config", "DHCPv6Config")
+_SERVER_PATHS = (("machine", "network", "nameservers", "*"), ("machine", "time", "servers", "*"))
+_HOST_ENTRIES = ("machine", "network", "extraHostEntries", "*")
+_LOCAL_LINK = re.compile(r"lo|dummy[0-9]+")
+"""Links that the kernel creates itself. Many nodes may use the same address on them."""
+_Interface = IPv4Interface | IPv6Interface
 
 
 @dataclass(frozen=True)
@@ -147,16 +155,6 @@ def _loss_by_entry(final: FinalConfig, *, is_leased: bool) -> _Loss | None:
             cause = "this entry turns off Talos's default DHCP on its link"
             losses.append(_Loss(cause, MAIN, path, is_certain=is_primary and not is_leased))
     return max(losses, key=lambda loss: loss.is_certain, default=None)
-
-
-_DEVICES = ("machine", "network", "interfaces", "*")
-_LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
-_DHCP_KINDS = ("DHCPv4Config", "DHCPv6Config")
-_SERVER_PATHS = (("machine", "network", "nameservers", "*"), ("machine", "time", "servers", "*"))
-_HOST_ENTRIES = ("machine", "network", "extraHostEntries", "*")
-_LOCAL_LINK = re.compile(r"lo|dummy[0-9]+")
-"""Links that the kernel creates itself. Many nodes may use the same address on them."""
-_Interface = IPv4Interface | IPv6Interface
 
 
 @dataclass(frozen=True)

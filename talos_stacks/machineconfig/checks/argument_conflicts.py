@@ -31,6 +31,28 @@ _MASK_FLAG = "node-cidr-mask-size"
 _LENGTHS = frozenset(map(str, range(33)))
 _MAX_PODS = ("machine", "kubelet", "extraConfig", "maxPods")
 _PODS = ("cluster", "network", "podSubnets")
+_ETCD, _API_SERVER, _CONTROLLER_MANAGER, _SCHEDULER, _PROXY = (
+    ("cluster", name, "extraArgs") for name in ("etcd", "apiServer", "controllerManager", "scheduler", "proxy")
+)
+_KUBELET, _KUBELET_CONFIG = (("machine", "kubelet", key) for key in ("extraArgs", "extraConfig"))
+_ETCD_WITH_GATES = Contract(3, 6)
+_EXPERIMENTAL_FLAGS = {
+    "InitialCorruptCheck": "experimental-initial-corrupt-check",
+    "CompactHashCheck": "experimental-compact-hash-check-enabled",
+}
+"""The etcd feature gates that Talos enables with their older flags up to 1.13."""
+_SIGNERS = ("kubelet-serving", "kubelet-client", "kube-apiserver-client", "legacy-unknown")
+_SHUTDOWN_DEFAULTS = {"shutdownGracePeriod": "30s", "shutdownGracePeriodCriticalPods": "10s"}
+_KERNEL_DEFAULTS = {
+    "kernel.keys.root_maxbytes": "25000000",
+    "kernel.keys.root_maxkeys": "1000000",
+    "kernel.panic": "10",
+    "kernel.panic_on_oops": "1",
+    "vm.overcommit_memory": "1",
+    "vm.panic_on_oom": "0",
+}
+"""The sysctls that the kubelet requires with protectKernelDefaults."""
+_CLIENT_SETTINGS = {"kube-api-qps": "qps", "kube-api-burst": "burst", "kube-api-content-type": "contentType"}
 
 
 def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
@@ -150,30 +172,6 @@ def _networks(final: FinalConfig) -> dict[int, IPv4Network | IPv6Network]:
             continue
         networks.setdefault(network.version, network)
     return networks
-
-
-_ETCD, _API_SERVER, _CONTROLLER_MANAGER, _SCHEDULER, _PROXY = (
-    ("cluster", name, "extraArgs") for name in ("etcd", "apiServer", "controllerManager", "scheduler", "proxy")
-)
-_KUBELET, _KUBELET_CONFIG = (("machine", "kubelet", key) for key in ("extraArgs", "extraConfig"))
-_ETCD_WITH_GATES = Contract(3, 6)
-_EXPERIMENTAL_FLAGS = {
-    "InitialCorruptCheck": "experimental-initial-corrupt-check",
-    "CompactHashCheck": "experimental-compact-hash-check-enabled",
-}
-"""The etcd feature gates that Talos enables with their older flags up to 1.13."""
-_SIGNERS = ("kubelet-serving", "kubelet-client", "kube-apiserver-client", "legacy-unknown")
-_SHUTDOWN_DEFAULTS = {"shutdownGracePeriod": "30s", "shutdownGracePeriodCriticalPods": "10s"}
-_KERNEL_DEFAULTS = {
-    "kernel.keys.root_maxbytes": "25000000",
-    "kernel.keys.root_maxkeys": "1000000",
-    "kernel.panic": "10",
-    "kernel.panic_on_oops": "1",
-    "vm.overcommit_memory": "1",
-    "vm.panic_on_oom": "0",
-}
-"""The sysctls that the kubelet requires with protectKernelDefaults."""
-_CLIENT_SETTINGS = {"kube-api-qps": "qps", "kube-api-burst": "burst", "kube-api-content-type": "contentType"}
 
 
 @dataclass(frozen=True)

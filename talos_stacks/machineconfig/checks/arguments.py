@@ -28,6 +28,14 @@ _SECTIONS = {
 }
 _FLANNEL = ("cluster", "network", "cni", "flannel", "extraArgs", "*")
 _FLANNEL_FLAG = re.compile(r"--?([A-Za-z][^=]*)")
+_LISTENERS = (
+    ("kube-controller-manager", ("cluster", "controllerManager", "extraArgs"), "bind-address", "secure-port", 10257),
+    ("kube-scheduler", ("cluster", "scheduler", "extraArgs"), "bind-address", "secure-port", 10259),
+    ("kubelet", ("machine", "kubelet", "extraArgs"), "healthz-bind-address", "healthz-port", 10248),
+    ("kubelet", ("machine", "kubelet", "extraConfig"), "healthzBindAddress", "healthzPort", 10248),
+)
+"""The component, the location and keys of its health endpoint's address and port, and the port that Talos probes."""
+_API_PATHS = ("/livez", "/readyz")
 
 
 @dataclass(frozen=True)
@@ -179,16 +187,6 @@ def _flannel_uses(final: FinalConfig) -> Iterator[_Use]:
     for title, path, word in final.all_at(*_FLANNEL) if final.node.is_controlplane else ():
         if flag := _FLANNEL_FLAG.match(str(word)):
             yield _Use(Setting("flannel", FLAG, flag[1]), title, path, _known_minor(final, "flannel"))
-
-
-_LISTENERS = (
-    ("kube-controller-manager", ("cluster", "controllerManager", "extraArgs"), "bind-address", "secure-port", 10257),
-    ("kube-scheduler", ("cluster", "scheduler", "extraArgs"), "bind-address", "secure-port", 10259),
-    ("kubelet", ("machine", "kubelet", "extraArgs"), "healthz-bind-address", "healthz-port", 10248),
-    ("kubelet", ("machine", "kubelet", "extraConfig"), "healthzBindAddress", "healthzPort", 10248),
-)
-"""The component, the location and keys of its health endpoint's address and port, and the port that Talos probes."""
-_API_PATHS = ("/livez", "/readyz")
 
 
 def check_health_probes(final: FinalConfig) -> Iterator[Finding]:

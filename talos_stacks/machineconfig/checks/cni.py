@@ -18,6 +18,8 @@ from talos_stacks.topology import Topology
 
 MANUAL = "docs/reference/networking.md#cilium"
 _HOST_DNS = ("machine", "features", "hostDNS")
+PORTS, POD_NETWORK, DNS = "cilium-ports", "cilium-pod-network", "cilium-dns"
+_MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
 
 
 @dataclass(frozen=True)
@@ -135,7 +137,6 @@ def _blocked_nodes(firewall: RuleSet, topology: Topology, *, port: Port) -> list
     return [name for name, span in spans if not firewall.accepts(span, port.number, port.protocol)]
 
 
-PORTS, POD_NETWORK, DNS = "cilium-ports", "cilium-pod-network", "cilium-dns"
 Comparison = Callable[[CiliumOnNode], Iterator[Mismatch]]
 COMPARISONS: dict[str, Comparison] = {
     PORTS: CiliumOnNode.find_blocked_traffic,
@@ -184,9 +185,6 @@ def _compare(finals: Sequence[FinalConfig], comparison: Comparison) -> Iterator[
                 location = replace(finding.location, nodes=(final.node.name,))
                 yield replace(finding, location=location, is_guess=mismatch.is_optional)
         return
-
-
-_MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
 
 
 def check_second_cni(final: FinalConfig) -> Iterator[Finding]:

@@ -41,6 +41,8 @@ _HEARTBEAT, _ELECTION = ("heartbeat-interval", 100), ("election-timeout", 1000)
 """etcd timing arguments and their defaults, in milliseconds."""
 _SETTINGS = ("machine", "kubelet", "extraConfig")
 _TAINTS = ("machine", "kubelet", "extraArgs", "register-with-taints")
+_CONTROL_PLANE_PODS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+_REQUIRED_KEYS: tuple[Path, ...] = (("metadata", "name"), ("spec", "containers"))
 
 
 def check_reserved_arguments(final: FinalConfig) -> Iterator[Finding]:
@@ -148,10 +150,6 @@ def check_registration_taints(final: FinalConfig) -> Iterator[Finding]:
         elif effect not in TAINT_EFFECTS:
             message = f"the kubelet cannot register the node: unknown taint effect {show(effect)}"
             yield final.finding(message, f"use one of {', '.join(TAINT_EFFECTS)}", path=path)
-
-
-_CONTROL_PLANE_PODS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-_REQUIRED_KEYS: tuple[Path, ...] = (("metadata", "name"), ("spec", "containers"))
 
 
 def check_static_pod_fields(final: FinalConfig) -> Iterator[Finding]:

@@ -40,6 +40,37 @@ MOVED = tuple(
     and any(move.field[: len(prefix)] == prefix for prefix in conflicting_fields(move.kind))
 )
 """Fields that conflict with their replacement document."""
+_STACK_KEYS: Mapping[Path, str] = {
+    row.path: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key
+}
+_KINDS = frozenset(move.kind for move in MOVED)
+_GENERATED_KINDS = {move.kind for move in FIELD_MAPPINGS} - OPTIONAL_KINDS | {"ResolverConfig"}
+_HOST_DNS = ("machine", "features", "hostDNS")
+_REPLACED = tuple(row for row in MOVED_FIELDS if row.kind and row.convert != "drop" and PATCH not in row.path)
+# Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
+_CONFLICTING_KINDS = (
+    ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig"),
+    ("Layer2VIPConfig", "HCloudVIPConfig"),
+    ("BondConfig", "BridgeConfig", "DummyLinkConfig", "LinkConfig", "VLANConfig", "VRFConfig", "WireguardConfig"),
+)
+# Kinds and the v1alpha1 fields that they conflict with (V1Alpha1ConflictValidate in Talos's machinery).
+CONFLICTING_FIELDS = (
+    ("ResolverConfig", ("machine", "network", "nameservers")),
+    ("ResolverConfig", ("machine", "network", "searchDomains")),
+    ("ResolverConfig", ("machine", "network", "disableSearchDomain")),
+    ("TimeSyncConfig", ("machine", "time", "servers")),
+    ("TimeSyncConfig", ("machine", "time", "disabled")),
+    ("TimeSyncConfig", ("machine", "time", "bootTimeout")),
+    ("KubeSpanConfig", ("machine", "network", "kubespan")),
+)
+_VOLUMES = (
+    "UserVolumeConfig",
+    "ExistingVolumeConfig",
+    "RawVolumeConfig",
+    "SwapVolumeConfig",
+    "ExternalVolumeConfig",
+)
+_VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
 
 
 def _switch(if_true: str, if_false: str) -> Advice:
@@ -123,9 +154,6 @@ def _stack_advice(stack_key: str) -> Advice:
     return _switch(off, on) if sign == "!" else _switch(on, off)
 
 
-_STACK_KEYS: Mapping[Path, str] = {
-    row.path: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key
-}
 REPLACED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "replaced"}
 """The fields that no patch may set."""
 REMOVED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "removed"}
@@ -134,12 +162,12 @@ CONFLICTING = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "co
 """The fields that Talos rejects unless a patch deletes the generated documents that they conflict with."""
 
 
-def hint_for(advice: Advice, entry: Entry) -> str:
+def _hint_for(advice: Advice, entry: Entry) -> str:
     """Return the hint for a field's value, or "" if that value is allowed."""
     return advice if isinstance(advice, str) else advice(entry)
 
 
-def hint_for_older_contract(kind: str, entry: Entry) -> str:
+def _hint_for_older_contract(kind: str, entry: Entry) -> str:
     """Return what to write instead of a document's key up to contract v1.13, or "" if no field corresponds to it."""
     field = v1alpha1_field_of(kind, entry.path)
     if field is None:
@@ -158,12 +186,6 @@ def hint_for_older_contract(kind: str, entry: Entry) -> str:
     return hints.get(field, f"use {name}")
 
 
-_KINDS = frozenset(move.kind for move in MOVED)
-_GENERATED_KINDS = {move.kind for move in FIELD_MAPPINGS} - OPTIONAL_KINDS | {"ResolverConfig"}
-_HOST_DNS = ("machine", "features", "hostDNS")
-_REPLACED = tuple(row for row in MOVED_FIELDS if row.kind and row.convert != "drop" and PATCH not in row.path)
-
-
 def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a setting in the wrong format for the contract: v1alpha1 fields up to v1.13, documents from v1.14."""
     contract = node_patches.topology.versions.contract
@@ -178,7 +200,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
         ):
             for field, advice in table.items():
                 for part, entry in _entries_at(node_patches, field):
-                    if part_of(field) not in declined and (hint := hint_for(advice, entry)):
+                    if part_of(field) not in declined and (hint := _hint_for(advice, entry)):
                         message = f"{format_path(field)} {problem} in contract {contract}"
                         yield node_patches.finding(part, entry, message, _with_layer(hint, part))
     elif uses_documents(node_patches.topology.talos_of(node_patches.node)):  # otherwise, see unknown-kind
@@ -187,7 +209,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
         for part in node_patches.parts:
             kind = part.document.kind
             for entry in part.document.root.keys if kind in kinds else ():
-                if hint := hint_for_older_contract(kind, entry):
+                if hint := _hint_for_older_contract(kind, entry):
                     yield node_patches.finding(part, entry, f"{kind} cannot be used with contract {contract}", hint)
 
 
@@ -197,7 +219,7 @@ def _declined_documents(node_patches: NodePatches) -> Iterator[Finding]:
     for part in node_patches.of_kind(*kinds.keys() - LINK_KINDS):
         kind = part.document.kind
         message = f"{kind} cannot be used while versions.withoutDefaults has {kinds[kind]}"
-        hints = filter(None, (hint_for_older_contract(kind, entry) for entry in part.document.root.keys))
+        hints = filter(None, (_hint_for_older_contract(kind, entry) for entry in part.document.root.keys))
         yield node_patches.finding(part, None, message, next(hints, "use the v1alpha1 field"))
 
 
@@ -271,32 +293,6 @@ def _entries_at(node_patches: NodePatches, field: tuple[str, ...]) -> Iterator[t
         entry = part.document.root.get(*field)
         if entry is not None and not entry.is_empty and entry.get(PATCH) is None:
             yield part, entry
-
-
-# Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
-_CONFLICTING_KINDS = (
-    ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig"),
-    ("Layer2VIPConfig", "HCloudVIPConfig"),
-    ("BondConfig", "BridgeConfig", "DummyLinkConfig", "LinkConfig", "VLANConfig", "VRFConfig", "WireguardConfig"),
-)
-# Kinds and the v1alpha1 fields that they conflict with (V1Alpha1ConflictValidate in Talos's machinery).
-CONFLICTING_FIELDS = (
-    ("ResolverConfig", ("machine", "network", "nameservers")),
-    ("ResolverConfig", ("machine", "network", "searchDomains")),
-    ("ResolverConfig", ("machine", "network", "disableSearchDomain")),
-    ("TimeSyncConfig", ("machine", "time", "servers")),
-    ("TimeSyncConfig", ("machine", "time", "disabled")),
-    ("TimeSyncConfig", ("machine", "time", "bootTimeout")),
-    ("KubeSpanConfig", ("machine", "network", "kubespan")),
-)
-_VOLUMES = (
-    "UserVolumeConfig",
-    "ExistingVolumeConfig",
-    "RawVolumeConfig",
-    "SwapVolumeConfig",
-    "ExternalVolumeConfig",
-)
-_VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
 
 
 def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:

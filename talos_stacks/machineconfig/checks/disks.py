@@ -17,55 +17,13 @@ from talos_stacks.machinery.values import get
 from talos_stacks.topology import Disk as DeclaredDisk
 
 SYSTEM_DISK = "system_disk"
-IDENTIFYING = ("serial", "wwid", "uuid", "bus_path")
+_IDENTIFYING = ("serial", "wwid", "uuid", "bus_path")
 _NO_DISK = "\0"
 """A serial number that no disk has."""
 _INEXACT = re.compile(r"\b(glob|matches|size)\s*\(")
 """Tests that any number of disks may pass."""
 Disk = Mapping[str, Any]
 """Disk attributes by name, including ``system_disk``. ``symlinks`` holds the known links, and there may be more."""
-
-
-def evaluate_selector(expression: str, disk: Disk) -> bool | None:
-    """Return whether a disk matches, or None if that is unknown."""
-    return evaluate(expression, disk=disk, system_disk=disk.get(SYSTEM_DISK))
-
-
-def surely_matches(expression: str, disk: Disk) -> bool:
-    """Return whether a disk certainly matches, or is the disk that the expression identifies."""
-    value, required = evaluate_selector(expression, disk), required_attributes(expression)
-    is_identified = any(
-        required.get(key) is not None and required.get(key) == disk.get(key) for key in (*IDENTIFYING, "symlinks")
-    )
-    return bool(value) or (value is None and is_identified)
-
-
-def is_unique_selector(expression: str) -> bool:
-    """Return whether the expression requires a specific serial number, ID, bus path or symlink."""
-    exact = _INEXACT.sub("unknown(", expression)
-    return evaluate_selector(exact, {**dict.fromkeys(IDENTIFYING, _NO_DISK), "symlinks": ()}) is False
-
-
-def mentions(expression: str, name: str) -> bool:
-    """Return whether an expression uses an identifier."""
-    try:
-        return ("name", name) in tokenize(expression)
-    except CelError:
-        return False
-
-
-def required_attributes(expression: str) -> Disk:
-    """Return the attributes that an expression compares with a string, which describe its intended disk."""
-    attributes: dict[str, Any] = {}
-    for node in parse_selector(expression).walk():
-        match node:
-            case Expr("call", "==", (Expr("field", name, (Expr("name", "disk"),)), Expr("literal", value=str(text)))):
-                attributes.setdefault(name, text)
-            case Expr("call", "in", (Expr("literal", value=str(text)), Expr("field", "symlinks"))):
-                attributes.setdefault("symlinks", (text,))
-    return attributes
-
-
 _KINDS = ("UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig", "VolumeConfig")
 _MATCH = ("provisioning", "diskSelector", "match")
 _HINT = "match by wwid or serial, as shown by talosctl get disks"
@@ -77,6 +35,58 @@ _TYPE_ATTRIBUTES: dict[str | None, Disk] = {
     "nvme": {"transport": "nvme", "rotational": False},
     "sd": {"transport": "mmc"},
 }
+_DEVICES = ("machine", "disks", "*", "device")
+_DEVICE_NAME = r"/dev/[\w*?-]+"
+"""A name that the kernel assigns in the order in which it finds the disks."""
+_BY_NAME = re.compile(
+    rf"""dev_path\s*==\s*["']({_DEVICE_NAME})["']|["']({_DEVICE_NAME})["']\s*(?:==|,)\s*\w+\.dev_path"""
+)
+_BY_WWID = re.compile(r"""disk\.wwid\s*==\s*["']([^"']+)["']""")
+_WWID_LINK = re.compile(r"/dev/disk/by-id/(wwn-.+)")
+_UNSTABLE = "may refer to a different disk after a reboot"
+_IN_FIELD = re.compile(r"^(.+/)$")
+_IN_EXPRESSION = re.compile(r"""\.bus_path\s*==\s*["']([^"']+/)["']""")
+_PATTERNS: dict[str | int, re.Pattern[str]] = {"busPath": _IN_FIELD, "match": _IN_EXPRESSION}
+
+
+def evaluate_selector(expression: str, disk: Disk) -> bool | None:
+    """Return whether a disk matches, or None if that is unknown."""
+    return evaluate(expression, disk=disk, system_disk=disk.get(SYSTEM_DISK))
+
+
+def _surely_matches(expression: str, disk: Disk) -> bool:
+    """Return whether a disk certainly matches, or is the disk that the expression identifies."""
+    value, required = evaluate_selector(expression, disk), _required_attributes(expression)
+    is_identified = any(
+        required.get(key) is not None and required.get(key) == disk.get(key) for key in (*_IDENTIFYING, "symlinks")
+    )
+    return bool(value) or (value is None and is_identified)
+
+
+def is_unique_selector(expression: str) -> bool:
+    """Return whether the expression requires a specific serial number, ID, bus path or symlink."""
+    exact = _INEXACT.sub("unknown(", expression)
+    return evaluate_selector(exact, {**dict.fromkeys(_IDENTIFYING, _NO_DISK), "symlinks": ()}) is False
+
+
+def mentions(expression: str, name: str) -> bool:
+    """Return whether an expression uses an identifier."""
+    try:
+        return ("name", name) in tokenize(expression)
+    except CelError:
+        return False
+
+
+def _required_attributes(expression: str) -> Disk:
+    """Return the attributes that an expression compares with a string, which describe its intended disk."""
+    attributes: dict[str, Any] = {}
+    for node in parse_selector(expression).walk():
+        match node:
+            case Expr("call", "==", (Expr("field", name, (Expr("name", "disk"),)), Expr("literal", value=str(text)))):
+                attributes.setdefault(name, text)
+            case Expr("call", "in", (Expr("literal", value=str(text)), Expr("field", "symlinks"))):
+                attributes.setdefault("symlinks", (text,))
+    return attributes
 
 
 @dataclass(frozen=True)
@@ -124,11 +134,12 @@ class _NodeDisks:
         A conflict between two whole-disk volumes is reported only for the later one.
         """
         before = self.volumes[: self.volumes.index(volume)]
-        disks = (*self.others, {**_WRITABLE, **required_attributes(volume.match), SYSTEM_DISK: False})
+        disks = (*self.others, {**_WRITABLE, **_required_attributes(volume.match), SYSTEM_DISK: False})
         for other in self.volumes:
             same = other.match.split() == volume.match.split()
             if (not other.whole or other in before) and (
-                same or any(surely_matches(volume.match, disk) and surely_matches(other.match, disk) for disk in disks)
+                same
+                or any(_surely_matches(volume.match, disk) and _surely_matches(other.match, disk) for disk in disks)
             ):
                 yield other
 
@@ -199,7 +210,7 @@ def _selector_errors(node: _NodeDisks, volume: _Volume) -> Iterator[tuple[str, s
         yield f"the selector of {volume.name} uses {SYSTEM_DISK}, which is unavailable for whole-disk volumes", _HINT
     elif all(evaluate_selector(volume.match, {**_WRITABLE, SYSTEM_DISK: system}) is False for system in (True, False)):
         yield f"the selector of {volume.name} matches no writable disk", _HINT
-    elif volume.whole and surely_matches(volume.match, node.system):
+    elif volume.whole and _surely_matches(volume.match, node.system):
         yield f"the selector of whole-disk volume {volume.name} matches the system disk", _HINT
     elif volume.whole:
         for other in node.conflicts(volume):
@@ -214,17 +225,6 @@ def _attributes(disk: DeclaredDisk) -> Disk:
     exact = {key: value for key in keys if (value := getattr(disk, key)) and not set(value) & set("*?[")}
     links = {"symlinks": (disk.path,)} if disk.path else {}
     return {**exact, **links, **_TYPE_ATTRIBUTES.get(disk.type, {})}
-
-
-_DEVICES = ("machine", "disks", "*", "device")
-_DEVICE_NAME = r"/dev/[\w*?-]+"
-"""A name that the kernel assigns in the order in which it finds the disks."""
-_BY_NAME = re.compile(
-    rf"""dev_path\s*==\s*["']({_DEVICE_NAME})["']|["']({_DEVICE_NAME})["']\s*(?:==|,)\s*\w+\.dev_path"""
-)
-_BY_WWID = re.compile(r"""disk\.wwid\s*==\s*["']([^"']+)["']""")
-_WWID_LINK = re.compile(r"/dev/disk/by-id/(wwn-.+)")
-_UNSTABLE = "may refer to a different disk after a reboot"
 
 
 def check_disk_names(final: FinalConfig) -> Iterator[Finding]:
@@ -293,11 +293,6 @@ def _selectors(final: FinalConfig) -> Iterator[tuple[str, Path, str]]:
     kinds = {document.kind for document in final.configuration.documents} - {"UnattendedInstallConfig"}
     for title, path, match in final.all_at("provisioning", "*", "match", kinds=kinds):
         yield title, path, str(match)
-
-
-_IN_FIELD = re.compile(r"^(.+/)$")
-_IN_EXPRESSION = re.compile(r"""\.bus_path\s*==\s*["']([^"']+/)["']""")
-_PATTERNS: dict[str | int, re.Pattern[str]] = {"busPath": _IN_FIELD, "match": _IN_EXPRESSION}
 
 
 def check_bus_paths(final: FinalConfig) -> Iterator[Finding]:

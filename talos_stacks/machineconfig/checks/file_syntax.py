@@ -46,6 +46,32 @@ _NEWER_TOML = re.compile(r"=\s*\{[^}]*\n|,\s*\}|\\[ex]")
 """What only TOML 1.1 allows: line breaks and a last comma in an inline table, and two more escapes."""
 _INI_LINE = re.compile(r"\[[^\]]+\]\s*([#;].*)?|[^\[=][^=]*=.*|[\w.-]+")
 _UDEV_LINE = re.compile(r'(?:[A-Z_]+(?:\{[^}]*\})?\s*[=!+:-]?=\s*[ei]?"(?:\\.|[^"\\])*"[\s,]*)+')
+_Place = tuple[str, ...]
+"""The name of a plugin, and the keys below it."""
+IMAGES_PLUGIN = "io.containerd.cri.v1.images"
+_RUNTIME_PLUGIN = "io.containerd.cri.v1.runtime"
+_CRI_PLUGINS = ("cri", "io.containerd.grpc.v1.cri", IMAGES_PLUGIN, _RUNTIME_PLUGIN)
+_SNAPSHOT_KEYS = ("snapshotter", "disable_snapshot_annotations", "discard_unpacked_layers")
+_IMAGE_KEYS = """
+    concurrent_layer_fetch_buffer image_decryption image_pull_progress_timeout image_pull_with_sync_fs
+    max_concurrent_downloads pinned_images registry runtime_platforms use_local_image_pull
+"""
+_RUNTIME_KEYS = """
+    cdi_spec_dirs cni containerd.default_runtime_name containerd.ignore_blockio_not_enabled_errors
+    containerd.ignore_rdt_not_enabled_errors containerd.runtimes device_ownership_from_security_context
+    disable_apparmor disable_hugetlb_controller disable_proc_mount drain_exec_sync_io_timeout enable_cdi
+    enable_selinux enable_unprivileged_icmp enable_unprivileged_ports ignore_deprecation_warnings
+    ignore_image_defined_volumes max_container_log_line_size netns_mounts_under_state_dir restrict_oom_score_adj
+    selinux_category_range tolerate_missing_hugetlb_controller unset_seccomp_profile
+"""
+_PLACES: dict[str, _Place] = {
+    **{key: (IMAGES_PLUGIN, key) for key in (*_SNAPSHOT_KEYS, *_IMAGE_KEYS.split())},
+    **{f"containerd.{key}": (IMAGES_PLUGIN, key) for key in _SNAPSHOT_KEYS},
+    "sandbox_image": (IMAGES_PLUGIN, "pinned_images", "sandbox"),
+    **{key: (_RUNTIME_PLUGIN, *key.split(".")) for key in _RUNTIME_KEYS.split()},
+}
+"""Where containerd 2 reads each key. The keys of the streaming server stay with the old plugin."""
+_OLD_FOLDER = "/var/cri/conf.d"
 
 
 @dataclass(frozen=True)
@@ -223,34 +249,6 @@ _PARSERS: dict[str, Callable[[str], str]] = {
     "udev syntax": _line_parser(_UDEV_LINE),
     "YAML": _yaml_problem,
 }
-
-
-_Place = tuple[str, ...]
-"""The name of a plugin, and the keys below it."""
-IMAGES_PLUGIN = "io.containerd.cri.v1.images"
-_RUNTIME_PLUGIN = "io.containerd.cri.v1.runtime"
-_CRI_PLUGINS = ("cri", "io.containerd.grpc.v1.cri", IMAGES_PLUGIN, _RUNTIME_PLUGIN)
-_SNAPSHOT_KEYS = ("snapshotter", "disable_snapshot_annotations", "discard_unpacked_layers")
-_IMAGE_KEYS = """
-    concurrent_layer_fetch_buffer image_decryption image_pull_progress_timeout image_pull_with_sync_fs
-    max_concurrent_downloads pinned_images registry runtime_platforms use_local_image_pull
-"""
-_RUNTIME_KEYS = """
-    cdi_spec_dirs cni containerd.default_runtime_name containerd.ignore_blockio_not_enabled_errors
-    containerd.ignore_rdt_not_enabled_errors containerd.runtimes device_ownership_from_security_context
-    disable_apparmor disable_hugetlb_controller disable_proc_mount drain_exec_sync_io_timeout enable_cdi
-    enable_selinux enable_unprivileged_icmp enable_unprivileged_ports ignore_deprecation_warnings
-    ignore_image_defined_volumes max_container_log_line_size netns_mounts_under_state_dir restrict_oom_score_adj
-    selinux_category_range tolerate_missing_hugetlb_controller unset_seccomp_profile
-"""
-_PLACES: dict[str, _Place] = {
-    **{key: (IMAGES_PLUGIN, key) for key in (*_SNAPSHOT_KEYS, *_IMAGE_KEYS.split())},
-    **{f"containerd.{key}": (IMAGES_PLUGIN, key) for key in _SNAPSHOT_KEYS},
-    "sandbox_image": (IMAGES_PLUGIN, "pinned_images", "sandbox"),
-    **{key: (_RUNTIME_PLUGIN, *key.split(".")) for key in _RUNTIME_KEYS.split()},
-}
-"""Where containerd 2 reads each key. The keys of the streaming server stay with the old plugin."""
-_OLD_FOLDER = "/var/cri/conf.d"
 
 
 def check_ignored_settings(final: FinalConfig) -> Iterator[Finding]:

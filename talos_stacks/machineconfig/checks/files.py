@@ -33,6 +33,29 @@ _CONFLICTING_ARGUMENTS = {
     "jwt": ("oidc-issuer-url", "configure all issuers in the file, and remove apiServer.oidc from the stack file"),
 }
 """AuthenticationConfiguration fields, each with the argument that it conflicts with and the hint."""
+_MOUNTED = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
+_NOT_MOUNTED = ("RawVolumeConfig", "SwapVolumeConfig")
+_MOUNT_ROOT = "/var/mnt"
+_TALOS_PATHS = (
+    *(
+        "/dev",
+        "/etc/cni",
+        "/etc/kubernetes",
+        "/etc/os-release",
+        "/lib/modules",
+        "/opt/cni/bin",
+        "/proc",
+        "/run",
+        "/sys",
+    ),
+    *("/var/lib/cni", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/log", "/var/run"),
+)
+"""Paths that Talos mounts into the kubelet, or manages itself."""
+_ROOT_DIRECTORIES = (
+    *("/bin", "/dev", "/etc", "/lib", "/opt", "/proc", "/run"),
+    *("/sbin", "/sys", "/system", "/tmp", "/usr", "/var"),  # noqa: S108 - nothing is written there
+)
+"""The directories in a node's root file system. It is read-only, so no others can be created."""
 
 
 @dataclass(frozen=True)
@@ -159,31 +182,6 @@ def _if_needs_mount(reference: _FileReference) -> Iterator[_FileReference]:
     """Yield the reference if it is an absolute path that the pod does not mount by default."""
     if reference.name.startswith("/") and not reference.name.startswith(_DEFAULT_MOUNTS):
         yield reference
-
-
-_MOUNTED = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
-_NOT_MOUNTED = ("RawVolumeConfig", "SwapVolumeConfig")
-_MOUNT_ROOT = "/var/mnt"
-_TALOS_PATHS = (
-    *(
-        "/dev",
-        "/etc/cni",
-        "/etc/kubernetes",
-        "/etc/os-release",
-        "/lib/modules",
-        "/opt/cni/bin",
-        "/proc",
-        "/run",
-        "/sys",
-    ),
-    *("/var/lib/cni", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/log", "/var/run"),
-)
-"""Paths that Talos mounts into the kubelet, or manages itself."""
-_ROOT_DIRECTORIES = (
-    *("/bin", "/dev", "/etc", "/lib", "/opt", "/proc", "/run"),
-    *("/sbin", "/sys", "/system", "/tmp", "/usr", "/var"),  # noqa: S108 - nothing is written there
-)
-"""The directories in a node's root file system. It is read-only, so no others can be created."""
 
 
 @dataclass(frozen=True)

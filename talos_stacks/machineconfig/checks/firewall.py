@@ -34,6 +34,9 @@ _OPERATORS = "operators (including talos-stacks)"
 _HINT = "use the firewall section of the stack file instead, or allow this traffic"
 _Clients = tuple[tuple[str, Span], ...]
 """Client networks, each with its display name."""
+SECURITY_GROUPS, PORT_FORWARDS = "open-security-groups", "open-port-forwards"
+_TALOS_API = ("firewall", "talosApi")
+_RISK = "can configure a new or reset node"
 
 
 @dataclass(frozen=True)
@@ -199,11 +202,6 @@ def _flannel_port(final: FinalConfig) -> int | None:
         override = get(document.values, "backendExtraConfig", "Port")
         return override if isinstance(override, int) else document.values.get("backendPort") or _KERNEL_VXLAN
     return FLANNEL_PORT
-
-
-SECURITY_GROUPS, PORT_FORWARDS = "open-security-groups", "open-port-forwards"
-_TALOS_API = ("firewall", "talosApi")
-_RISK = "can configure a new or reset node"
 
 
 def check_security_groups(final: FinalConfig) -> Iterator[Finding]:

@@ -19,9 +19,24 @@ from talos_stacks.machinery.values import get
 
 SELECTORS = ("users", "userGroups", "verbs", "namespaces", "resources", "nonResourceURLs")
 """The keys that narrow which requests a rule matches. One that is absent or empty matches all."""
+_Item = tuple[str, Path, Any]
+"""The document, path and value of an entry."""
+_RESOURCES = ("config", "resources", "*", "resources", "*")
+_IMAGE_RULES = "ImageVerificationConfig"
+_MOVE = "move it before that rule"
+_ROUTING_SELECTORS = ("iifName", "oifName", "fwMark", "fwMask")
+_AUTHENTICATION = "KubeAuthenticationConfig"
+_POLICY = ("cluster", "apiServer", "auditPolicy")
+_OMISSIONS = ("omitStages", "omitManagedFields")
+_POLICY_KEYS = (
+    ((), ("apiVersion", "kind", "metadata", "rules", *_OMISSIONS)),
+    (("rules", "*"), ("level", *SELECTORS, *_OMISSIONS)),
+    (("rules", "*", "resources", "*"), ("group", "resources", "resourceNames")),
+)
+"""The keys of each map in an audit policy, which Talos decodes strictly."""
 
 
-def is_catch_all(rule: Any) -> bool:
+def _is_catch_all(rule: Any) -> bool:
     """Return whether a rule matches every request."""
     return isinstance(rule, dict) and not any(map(rule.get, SELECTORS))
 
@@ -62,14 +77,6 @@ def _has_resource(earlier: Any, later: Any, name: str) -> bool:
     resource, _, subresource = name.partition("/")
     patterns = ("*", name, f"{resource}/*", *((f"*/{subresource}",) if subresource else ()))
     return any(pattern in patterns for pattern in _items(earlier, "resources") or ["*"])
-
-
-_Item = tuple[str, Path, Any]
-"""The document, path and value of an entry."""
-_RESOURCES = ("config", "resources", "*", "resources", "*")
-_IMAGE_RULES = "ImageVerificationConfig"
-_MOVE = "move it before that rule"
-_ROUTING_SELECTORS = ("iifName", "oifName", "fwMark", "fwMask")
 
 
 def check_unreachable_rules(final: FinalConfig) -> Iterator[Finding]:
@@ -122,7 +129,7 @@ def _audit_rules(final: FinalConfig) -> Iterator[Finding]:
     matches = final.all_at("cluster", "apiServer", "auditPolicy", "rules", "*")
     for (title, path, rule), (_, first, earlier) in _hidden([*matches] if final.node.is_controlplane else (), covers):
         rule_number = f"rule {int(first[-1]) + 1}"
-        if is_catch_all(earlier):
+        if _is_catch_all(earlier):
             message = f"this audit rule never matches, because {rule_number} before it matches everything"
             yield final.finding(message, _MOVE, title=title, path=path)
             return
@@ -298,17 +305,6 @@ def _endpoint_filters(final: FinalConfig) -> Iterator[Finding]:
 
 def _includes_again(subnet: str, exclusion: str) -> bool:
     return exclusion.startswith("!") and _contains(subnet, exclusion[1:])
-
-
-_AUTHENTICATION = "KubeAuthenticationConfig"
-_POLICY = ("cluster", "apiServer", "auditPolicy")
-_OMISSIONS = ("omitStages", "omitManagedFields")
-_POLICY_KEYS = (
-    ((), ("apiVersion", "kind", "metadata", "rules", *_OMISSIONS)),
-    (("rules", "*"), ("level", *SELECTORS, *_OMISSIONS)),
-    (("rules", "*", "resources", "*"), ("group", "resources", "resourceNames")),
-)
-"""The keys of each map in an audit policy, which Talos decodes strictly."""
 
 
 def check_audit_policy(final: FinalConfig) -> Iterator[Finding]:

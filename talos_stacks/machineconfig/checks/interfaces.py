@@ -24,6 +24,11 @@ _PHYSICAL_LINK_KINDS = ("LinkConfig", "DHCPv4Config", "DHCPv6Config")
 _LINK_NAME_KEYS = {**dict.fromkeys(_PHYSICAL_LINK_KINDS, "name"), "VLANConfig": "parent", "Layer2VIPConfig": "link"}
 """The key with which a document refers to a link that it does not create."""
 _MAC_KEYS = (("hardwareAddr",), ("permanentAddr",))
+_LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
+"""Documents that create a link with the document's name."""
+_DEVICES = ("machine", "network", "interfaces", "*")
+_Mtu = tuple[int, str, Path]
+"""An MTU in bytes, with the document title and path that set it."""
 
 
 def check_duplicate_interfaces(node_patches: NodePatches) -> Iterator[Finding]:
@@ -275,13 +280,6 @@ def _is_primary_interface(node_patches: NodePatches, entry: Entry) -> bool:
     return any(
         address in network for address in addresses if address for network in node_patches.topology.network.nodes
     )
-
-
-_LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
-"""Documents that create a link with the document's name."""
-_DEVICES = ("machine", "network", "interfaces", "*")
-_Mtu = tuple[int, str, Path]
-"""An MTU in bytes, with the document title and path that set it."""
 
 
 def check_vlan_mtu(final: FinalConfig) -> Iterator[Finding]:

@@ -25,9 +25,17 @@ from talos_stacks.topology.links import DEFAULT_MTU, vlan_name
 _LINK_ONLY_KEYS = ("addresses", "cidr", "dhcp", "vlans", "vip", "bridge", "bond")
 """Keys that a bond member cannot have."""
 _HINT = "use another interface"
+_MEMBER_KEYS = ("interfaces", "deviceSelectors", "links")
+"""The keys that list a bond's members."""
+_LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig")
+_FALSE_WORDS = ("false", "no", "off")
+_DEFAULT_DESTINATIONS = ("", "0.0.0.0/0", "::/0")
+"""The destinations of a default route."""
+_DEFAULT_METRICS = ("", "0", "1024")
+"""The spellings of the metric that Talos gives a route by default."""
 
 
-def check_link_members(
+def _check_link_members(
     node_patches: NodePatches, own: PatchPart, link: Entry, location: str, name: str | None
 ) -> Iterator[Finding]:
     """Report patches that reuse the primary link, or a member of its bond, in another link.
@@ -113,16 +121,6 @@ def _separate_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entr
             yield part, name
 
 
-_MEMBER_KEYS = ("interfaces", "deviceSelectors", "links")
-"""The keys that list a bond's members."""
-_LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig")
-_FALSE_WORDS = ("false", "no", "off")
-_DEFAULT_DESTINATIONS = ("", "0.0.0.0/0", "::/0")
-"""The destinations of a default route."""
-_DEFAULT_METRICS = ("", "0", "1024")
-"""The spellings of the metric that Talos gives a route by default."""
-
-
 @dataclass(frozen=True)
 class _PrimaryLink:
     """The primary link in the built-in patch. ``holder`` has the node's address: the link itself, or its VLAN."""
@@ -145,7 +143,7 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
     primary, link = _find_primary_link(node_patches), node_patches.topology.link_of(node_patches.node)
     if primary is None or node_patches.node.custom_links:
         return
-    yield from check_link_members(
+    yield from _check_link_members(
         node_patches, primary.part, primary.entry, primary.location, _holder_name(node_patches)
     )
     for part, entry, name in _named_links(node_patches):

@@ -26,6 +26,10 @@ from talos_stacks.topology import tpm_error
 IN_PLAINTEXT, MARKER = "secret-in-clear", "secret-marker"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
+_KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
+_V1ALPHA1_VOLUMES = ("machine", "systemDiskEncryption", "*")
+_TPM_KEYS = ("keys", "*", "tpm")
+_SECRETBOX_KEY = ("cluster", "secretboxEncryptionSecret")
 
 
 def check_machine_secrets(node_patches: NodePatches) -> Iterator[Finding]:
@@ -116,12 +120,6 @@ def _json_patch_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Ite
                     yield part, item
                 elif parts == path[: len(parts)] and value is not None and pointer.path[-1] == "path":
                     yield part, value
-
-
-_KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
-_V1ALPHA1_VOLUMES = ("machine", "systemDiskEncryption", "*")
-_TPM_KEYS = ("keys", "*", "tpm")
-_SECRETBOX_KEY = ("cluster", "secretboxEncryptionSecret")
 
 
 def check_tpm_keys(final: FinalConfig) -> Iterator[Finding]:

@@ -40,6 +40,10 @@ from talos_stacks.topology.hints import SCHEMATIC_HINT
 _FRAGMENT_HINT = "write it as a strategic merge patch, such as machine: {install: {disk: /dev/vda}}"
 _TEMPLATE = re.compile(r"\{\{[-+]?\s*(?:(?:secret|include)\s*\(|(?:node|cluster|facts)\.)|\{%[-+]?\s*(?:if|for|set)\b")
 """Matches template syntax: a secret or include call, a known variable, or a statement."""
+_SCHEMATIC_PATHS = (("customization",), ("overlay",), ("schematic",))
+_KIND_SUFFIX = "Config"
+_LINK_KINDS = ("BridgeConfig", "DummyLinkConfig", "WireguardConfig", "DHCPv4Config", "DHCPv6Config")
+_VIP_KINDS = ("Layer2VIPConfig", "HCloudVIPConfig")
 
 
 def check_template_suffix(node_patches: NodePatches) -> Iterator[Finding]:
@@ -79,7 +83,7 @@ def check_duplicate_keys(node_patches: NodePatches) -> Iterator[Finding]:
 def check_mapping(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a patch that has no document, or a document that is neither a mapping nor a JSON patch."""
     for patch in node_patches.patches:
-        if is_empty(patch.text):
+        if _is_empty(patch.text):
             hint = "remove the null; an empty patch is skipped"
             yield Finding(_location(node_patches, patch, None), "contains only null", hint)
     for part in node_patches.parts:
@@ -114,7 +118,7 @@ def check_kind_and_version(node_patches: NodePatches) -> Iterator[Finding]:
 
 
 @lru_cache(maxsize=8192)
-def is_empty(text: str) -> bool:
+def _is_empty(text: str) -> bool:
     """Return whether a text is valid YAML with no document in it."""
     try:
         return not parse(text)
@@ -181,13 +185,13 @@ def without_deletions(node: Node) -> Node | None:
     return node
 
 
-def without_directives(node: Node) -> Node:
+def _without_directives(node: Node) -> Node:
     """Return a node without its ``$patch`` keys. A map that had no other keys becomes null."""
     if isinstance(node, MappingNode):
-        pairs = [(key, without_directives(value)) for key, value in node.value if getattr(key, "value", "") != PATCH]
+        pairs = [(key, _without_directives(value)) for key, value in node.value if getattr(key, "value", "") != PATCH]
         return _copy(node, pairs) or ScalarNode(PLAIN, "null", node.start_mark, node.end_mark)
     if isinstance(node, SequenceNode):
-        return _copy(node, [without_directives(item) for item in node.value]) or node
+        return _copy(node, [_without_directives(item) for item in node.value]) or node
     return node
 
 
@@ -207,12 +211,6 @@ def _keys(node: MappingNode) -> list[str]:
 
 def _is_delete(key: Node, value: Node) -> bool:
     return isinstance(key, ScalarNode) and isinstance(value, ScalarNode) and (key.value, value.value) == (PATCH, DELETE)
-
-
-_SCHEMATIC_PATHS = (("customization",), ("overlay",), ("schematic",))
-_KIND_SUFFIX = "Config"
-_LINK_KINDS = ("BridgeConfig", "DummyLinkConfig", "WireguardConfig", "DHCPv4Config", "DHCPv6Config")
-_VIP_KINDS = ("Layer2VIPConfig", "HCloudVIPConfig")
 
 
 def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
@@ -313,7 +311,7 @@ def _decode_document(text: str, index: int, release: Release) -> tuple[tuple[Con
     struct = struct_of(document)
     if struct is None or _is_valid(text, release):
         return ()
-    retained, whole = without_deletions(document.root.node), without_directives(document.root.node)
+    retained, whole = without_deletions(document.root.node), _without_directives(document.root.node)
     reading = key_reading = DecodeState(release)
     if retained is not None:
         decode(struct, retained, (), reading)

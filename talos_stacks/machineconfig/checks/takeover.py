@@ -12,6 +12,10 @@ from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery.releases.compatibility import kubeadm_etcd_error
 from talos_stacks.topology import Node, Topology
 
+UNLIKE_PEERS = "unlike-peers"
+_MIN_PEERS = 2
+"""A patch of a single peer is as likely to be its exception as the rule."""
+
 
 def check_etcd_version(final: FinalConfig) -> Iterator[Finding]:
     """Reject a migration unless Talos's etcd has the same minor version as kubeadm's etcd, or the next one."""
@@ -31,11 +35,6 @@ def check_etcd_backup(final: FinalConfig) -> Iterator[Finding]:
         message = "is false, and without an etcd snapshot a failed migration cannot be recovered"
         hint = "remove it, or waive this check if you take your own snapshots"
         yield Finding.at(("backup",), NOTHING, message, hint)
-
-
-UNLIKE_PEERS = "unlike-peers"
-_MIN_PEERS = 2
-"""A patch of a single peer is as likely to be its exception as the rule."""
 
 
 def check_setup_of_peers(finals: Sequence[FinalConfig]) -> Iterator[Finding]:

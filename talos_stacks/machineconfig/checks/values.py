@@ -25,6 +25,16 @@ _OCTAL = re.compile(r"[-+]?0[0-7_]*[1-7][0-7_]*")
 _TRAILING = re.compile(r"[-+]?[0-9]+\.[0-9]+0")
 _NULLS = frozenset(("~", "null", "Null", "NULL"))
 _NUMBERS = frozenset(("int", "int32", "uint", "uint8", "uint16", "uint32", "uint64", "ports"))
+_SCALARS = [field.type for struct in STRUCTS.values() for field in struct.fields if isinstance(field.type, Scalar)]
+_ZEROS = {scalar.kind.zero for scalar in _SCALARS} - {"", None}
+_ZERO_WORDS = "|".join(sorted(re.escape(zero) for zero in _ZEROS if isinstance(zero, str)))
+_MAY_HAVE_EMPTY_VALUE = re.compile(
+    r"""^(?P<margin> *)\S.*:[ \t]*(?:\#.*)?$(?!\n(?P=margin)[ -])|:[ \t]*[,}]|"""  # a key without a value
+    r"""\"\"|''|\[\s*\]|\{\s*\}|!!|[|>][-+0-9]*\s*$|(?<![\w./:])[-+]?0[0xXob_.]*[a-zA-Z]{0,3}(?![\w./:])|"""
+    rf"(?<![\w-])(?i:{_ZERO_WORDS})(?![\w-])",
+    re.MULTILINE,
+)
+"""Matches every text that has an empty or zero value. Most patches do not match, and are skipped without parsing."""
 
 
 def check_misread_values(node_patches: NodePatches) -> Iterator[Finding]:
@@ -91,17 +101,6 @@ class _KeyedItem:
 
 
 _Steps = tuple[str | _KeyedItem, ...]
-
-_SCALARS = [field.type for struct in STRUCTS.values() for field in struct.fields if isinstance(field.type, Scalar)]
-_ZEROS = {scalar.kind.zero for scalar in _SCALARS} - {"", None}
-_ZERO_WORDS = "|".join(sorted(re.escape(zero) for zero in _ZEROS if isinstance(zero, str)))
-_MAY_HAVE_EMPTY_VALUE = re.compile(
-    r"""^(?P<margin> *)\S.*:[ \t]*(?:\#.*)?$(?!\n(?P=margin)[ -])|:[ \t]*[,}]|"""  # a key without a value
-    r"""\"\"|''|\[\s*\]|\{\s*\}|!!|[|>][-+0-9]*\s*$|(?<![\w./:])[-+]?0[0xXob_.]*[a-zA-Z]{0,3}(?![\w./:])|"""
-    rf"(?<![\w-])(?i:{_ZERO_WORDS})(?![\w-])",
-    re.MULTILINE,
-)
-"""Matches every text that has an empty or zero value. Most patches do not match, and are skipped without parsing."""
 
 
 def check_empty_values(final: FinalConfig) -> Iterator[Finding]:

@@ -21,6 +21,52 @@ _PER_PATCH_CHECKS = frozenset(("document-and-field", "host-name", "kernel-argume
 
 PREFERRED_CHECKS = (MANAGED_FIELD, "list-doubles", "node-mask")
 """Final config checks that take precedence over other findings at the same path."""
+TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
+BREAKING_CHANGE = "breaking-change"
+ENCRYPTION_PROVIDER = "encryption-provider"
+UNMANAGED_ENDPOINT = "unmanaged-endpoint"
+WORKER_RENAME = "worker-rename"
+CHANGE_CHECKS = {
+    TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
+    CNI_CHANGE: "Reject a change of the CNI or of kube-proxy in a running cluster.",
+    ETCD_UPGRADE: "Reject a change of the etcd version that a running cluster cannot take.",
+    BREAKING_CHANGE: "Reject a change that breaks a volume, the cluster's DNS or the trust between its parts.",
+    ENCRYPTION_PROVIDER: "Reject removing an encryption provider that older Secrets may still need.",
+    UNMANAGED_ENDPOINT: "Reject stopping a kubeadm control plane before the endpoint leads to its successor.",
+    WORKER_RENAME: "Reject renaming a worker, whose pods would restart without a drain.",
+    **SUMMARIES,
+}
+"""The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
+NODE_FAULT = "node-fault"
+"""The id of the checks that query a node: whether its config fits its hardware, and whether it took effect."""
+PLAINTEXT_SECRET, KEY_IN_GIT = "plaintext-secret", "key-in-git"
+PROJECT_CHECKS = {
+    PLAINTEXT_SECRET: "Reject a secret that the stack file holds unencrypted.",
+    KEY_IN_GIT: "Reject a private key that Git would commit: in `secrets.importFrom`, or near the top of the project.",
+    SHARED_WITH_STACK: "Reject a new cluster that uses the GitOps directory, backups or machines of another stack.",
+}
+"""The summaries of the checks that read more of the project than one topology and its patches."""
+REMOVED_BY_IMPORT = "removed-by-import"
+"""The id of a warning whose ``value`` is the patch file that loses a setting."""
+_RELAXED = (
+    *("address-of-pods", "address-twice", "firewall-locks-out", "node-mask", "static-pod-twice"),
+    *("control-plane-only", "document-twice", "vip", "vlan-mtu", "open-security-groups", "open-port-forwards"),
+)
+"""Other checks that apply, or once applied, to working configs. An unused waiver causes only a warning."""
+_HARMLESS_CHECKS = (
+    CONTRACT_FORMAT,
+    "control-plane-only",
+    "delete-misses",
+    "document-and-field",
+    "installer",
+    "list-doubles",
+)
+"""The checks of where and how a patch sets something. Talos's own validation still rejects a real conflict."""
+_HARMLESS_FIELDS = {
+    MANAGED_FIELD: ("clusterName", "controlPlane"),
+    "machine-secrets": ("id", "secret", "secretboxEncryptionSecret", "serviceAccount"),
+}
+"""The keys of ``cluster`` that a stack file may have to spell differently, and the secrets that are never rotated."""
 
 
 def is_duplicate(finding: Finding, other: Finding) -> bool:
@@ -68,54 +114,6 @@ def _is_within(location: Location, other: Location) -> bool:
 def without_indexes(path: Path) -> Path:
     """Return a path without its list indexes."""
     return tuple(part for part in path if isinstance(part, str))
-
-
-TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
-BREAKING_CHANGE = "breaking-change"
-ENCRYPTION_PROVIDER = "encryption-provider"
-UNMANAGED_ENDPOINT = "unmanaged-endpoint"
-WORKER_RENAME = "worker-rename"
-CHANGE_CHECKS = {
-    TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
-    CNI_CHANGE: "Reject a change of the CNI or of kube-proxy in a running cluster.",
-    ETCD_UPGRADE: "Reject a change of the etcd version that a running cluster cannot take.",
-    BREAKING_CHANGE: "Reject a change that breaks a volume, the cluster's DNS or the trust between its parts.",
-    ENCRYPTION_PROVIDER: "Reject removing an encryption provider that older Secrets may still need.",
-    UNMANAGED_ENDPOINT: "Reject stopping a kubeadm control plane before the endpoint leads to its successor.",
-    WORKER_RENAME: "Reject renaming a worker, whose pods would restart without a drain.",
-    **SUMMARIES,
-}
-"""The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
-NODE_FAULT = "node-fault"
-"""The id of the checks that query a node: whether its config fits its hardware, and whether it took effect."""
-PLAINTEXT_SECRET, KEY_IN_GIT = "plaintext-secret", "key-in-git"
-PROJECT_CHECKS = {
-    PLAINTEXT_SECRET: "Reject a secret that the stack file holds unencrypted.",
-    KEY_IN_GIT: "Reject a private key that Git would commit: in `secrets.importFrom`, or near the top of the project.",
-    SHARED_WITH_STACK: "Reject a new cluster that uses the GitOps directory, backups or machines of another stack.",
-}
-"""The summaries of the checks that read more of the project than one topology and its patches."""
-REMOVED_BY_IMPORT = "removed-by-import"
-"""The id of a warning whose ``value`` is the patch file that loses a setting."""
-_RELAXED = (
-    *("address-of-pods", "address-twice", "firewall-locks-out", "node-mask", "static-pod-twice"),
-    *("control-plane-only", "document-twice", "vip", "vlan-mtu", "open-security-groups", "open-port-forwards"),
-)
-"""Other checks that apply, or once applied, to working configs. An unused waiver causes only a warning."""
-_HARMLESS_CHECKS = (
-    CONTRACT_FORMAT,
-    "control-plane-only",
-    "delete-misses",
-    "document-and-field",
-    "installer",
-    "list-doubles",
-)
-"""The checks of where and how a patch sets something. Talos's own validation still rejects a real conflict."""
-_HARMLESS_FIELDS = {
-    MANAGED_FIELD: ("clusterName", "controlPlane"),
-    "machine-secrets": ("id", "secret", "secretboxEncryptionSecret", "serviceAccount"),
-}
-"""The keys of ``cluster`` that a stack file may have to spell differently, and the secrets that are never rotated."""
 
 
 def is_waived(topology: Topology, finding: Finding) -> bool:

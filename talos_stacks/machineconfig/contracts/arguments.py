@@ -7,6 +7,13 @@ from typing import Any
 from talos_stacks.machinery.values import get
 
 _FLAGS = ("issuer-url", "client-id", "username-claim", "username-prefix", "groups-claim", "groups-prefix")
+NETWORK_KIND = "KubeNetworkConfig"
+MASK_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
+MASK_KEYS = {4: "nodeCIDRMaskSizeIPv4", 6: "nodeCIDRMaskSizeIPv6"}
+DEFAULT_MASKS = {4: 24, 6: 64}
+"""The default prefix length of a node CIDR, by IP version."""
+MAX_MASK_GAP = 16
+"""The largest difference in prefix length between pod subnet and node CIDR that works with any contract."""
 
 
 def jwt_authenticators(arguments: Mapping[str, Any]) -> tuple[list[dict[str, Any]], list[str]]:
@@ -21,15 +28,6 @@ def jwt_authenticators(arguments: Mapping[str, Any]) -> tuple[list[dict[str, Any
         mappings["groups"] = {"claim": groups, "prefix": groups_prefix or ""}
     used = [f"oidc-{flag}" for flag in _FLAGS if f"oidc-{flag}" in arguments]
     return [{"issuer": {"url": issuer, "audiences": [client]}, "claimMappings": mappings}], used
-
-
-NETWORK_KIND = "KubeNetworkConfig"
-MASK_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
-MASK_KEYS = {4: "nodeCIDRMaskSizeIPv4", 6: "nodeCIDRMaskSizeIPv6"}
-DEFAULT_MASKS = {4: 24, 6: 64}
-"""The default prefix length of a node CIDR, by IP version."""
-MAX_MASK_GAP = 16
-"""The largest difference in prefix length between pod subnet and node CIDR that works with any contract."""
 
 
 def normalize_masks(meaning: dict[str, dict[str, Any]], *, is_control_plane: bool) -> None:

@@ -26,6 +26,24 @@ from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
 from talos_stacks.topology.links import vlan_name
 
+ALIAS_KIND = "LinkAliasConfig"
+DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0")
+_COMMON = "addresses cidr routes mtu dhcp dhcpOptions vip"
+_BOND = """interfaces=links mode=bondMode miimon updelay downdelay useCarrier xmitHashPolicy arpInterval arpValidate
+    arpAllTargets lacpRate failOverMac adSelect adActorSysPrio adUserPortKey primaryReselect resendIgmp=resendIGMP
+    minLinks lpInterval packetsPerSlave numPeerNotif tlbDynamicLb=tlbLogicalLb allSlavesActive
+    peerNotifyDelay=peerNotifDelay"""
+_ATTRIBUTES = {
+    "hardwareAddr": "mac(link.hardware_addr)",
+    "permanentAddr": "mac(link.permanent_addr)",
+    "busPath": "link.bus_path",
+    "driver": "link.driver",
+    "pciID": "link.pciid",
+}
+CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
+HOSTNAME = ("machine", "network", "hostname")
+_DISCOVERY = "https://discovery.talos.dev/"
+
 
 @dataclass(frozen=True)
 class Put:
@@ -65,12 +83,12 @@ def copies(kind: str, values: Any, keys: str, *, name: str = "", skip: str = "",
     targets = {old: new or old for old, _, new in (key.partition("=") for key in keys.split())}
     return [
         Put(kind, tuple(targets[key].split(".")), value, name, (*below, key))
-        for key, value in as_map(values, " ".join([*targets, skip])).items()
+        for key, value in _as_map(values, " ".join([*targets, skip])).items()
         if key in targets and value is not None
     ]
 
 
-def as_map(value: Any, keys: str) -> Mapping[str, Any]:
+def _as_map(value: Any, keys: str) -> Mapping[str, Any]:
     """Return a map that has no other keys than ``keys``. Raises NotMechanicalError."""
     if value is None:
         return {}
@@ -79,28 +97,28 @@ def as_map(value: Any, keys: str) -> Mapping[str, Any]:
     return value
 
 
-def as_list(value: Any) -> list[Any]:
+def _as_list(value: Any) -> list[Any]:
     """Return a list without directives. Raises NotMechanicalError."""
     if not isinstance(value or [], list) or any(isinstance(item, Mapping) and PATCH in item for item in value or ()):
         raise NotMechanicalError
     return list(value or ())
 
 
-def as_text(value: Any) -> str:
+def _as_text(value: Any) -> str:
     """Return a scalar as text. Raises NotMechanicalError."""
     if isinstance(value, Mapping | list) or value is None:
         raise NotMechanicalError
     return str(value)
 
 
-def as_public(value: Any) -> Any:
+def _as_public(value: Any) -> Any:
     """Return a value without secrets, for a key that takes only a certain format. Raises NotMechanicalError."""
     if has_placeholder(str(value)):
         raise NotMechanicalError
     return value
 
 
-def is_true(value: Any) -> bool:
+def _is_true(value: Any) -> bool:
     """Read a boolean in any spelling that Talos accepts. Raises NotMechanicalError."""
     word = "false" if value is None else str(value).lower()
     if word not in ("true", "yes", "y", "on", "false", "no", "n", "off"):
@@ -108,44 +126,28 @@ def is_true(value: Any) -> bool:
     return word in ("true", "yes", "y", "on")
 
 
-def decode_pem(value: Any) -> str:
+def _decode_pem(value: Any) -> str:
     """Return the PEM text that a v1alpha1 field has in base64. Raises NotMechanicalError."""
     try:
-        return base64.b64decode(as_text(value), validate=True).decode()
+        return base64.b64decode(_as_text(value), validate=True).decode()
     except (binascii.Error, ValueError):
         raise NotMechanicalError from None
 
 
-def key_pair(value: Any) -> dict[str, str]:
+def _key_pair(value: Any) -> dict[str, str]:
     """Return a certificate and its key as a document has them. Raises NotMechanicalError."""
-    pair = as_map(value, "crt key")
-    return {new: decode_pem(pair[old]) for old, new in (("crt", "cert"), ("key", "key")) if pair.get(old)}
+    pair = _as_map(value, "crt key")
+    return {new: _decode_pem(pair[old]) for old, new in (("crt", "cert"), ("key", "key")) if pair.get(old)}
 
 
-ALIAS_KIND = "LinkAliasConfig"
-DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0")
-_COMMON = "addresses cidr routes mtu dhcp dhcpOptions vip"
-_BOND = """interfaces=links mode=bondMode miimon updelay downdelay useCarrier xmitHashPolicy arpInterval arpValidate
-    arpAllTargets lacpRate failOverMac adSelect adActorSysPrio adUserPortKey primaryReselect resendIgmp=resendIGMP
-    minLinks lpInterval packetsPerSlave numPeerNotif tlbDynamicLb=tlbLogicalLb allSlavesActive
-    peerNotifyDelay=peerNotifDelay"""
-_ATTRIBUTES = {
-    "hardwareAddr": "mac(link.hardware_addr)",
-    "permanentAddr": "mac(link.permanent_addr)",
-    "busPath": "link.bus_path",
-    "driver": "link.driver",
-    "pciID": "link.pciid",
-}
-
-
-def convert_interface(value: Any, _: Path) -> Iterator[Put]:
+def _convert_interface(value: Any, _: Path) -> Iterator[Put]:
     """Yield the documents for one interface, with its ports, VLANs, DHCP client and VIP."""
-    device = as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
-    as_public({key: item for key, item in device.items() if key != "wireguard"})
+    device = _as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
+    _as_public({key: item for key, item in device.items() if key != "wireguard"})
     if "deviceSelector" in device:
         alias = _alias(device["deviceSelector"])
         yield alias
-    name = alias.name if "deviceSelector" in device else as_text(device.get("interface"))
+    name = alias.name if "deviceSelector" in device else _as_text(device.get("interface"))
     kind = next((kind for key, kind in KIND_BY_INTERFACE_KEY.items() if device.get(key)), "LinkConfig")
     yield Put(kind, (), {}, name)
     if bond := device.get("bond"):
@@ -155,9 +157,9 @@ def convert_interface(value: Any, _: Path) -> Iterator[Put]:
     if wireguard := device.get("wireguard"):
         yield from copies(kind, wireguard, "privateKey listenPort firewallMark peers", name=name, below=("wireguard",))
     yield from _settings(device, kind, name)
-    for entry in as_list(device.get("vlans")):
-        vlan = as_map(entry, f"vlanId {_COMMON}")
-        if not (number := as_text(vlan.get("vlanId"))).isdecimal():
+    for entry in _as_list(device.get("vlans")):
+        vlan = _as_map(entry, f"vlanId {_COMMON}")
+        if not (number := _as_text(vlan.get("vlanId"))).isdecimal():
             raise NotMechanicalError
         own_name = vlan_name(name, int(number))
         yield Put("VLANConfig", (), {"parent": name, "vlanID": int(number)}, own_name)
@@ -171,10 +173,10 @@ def is_unique_selector(selector: Any) -> bool:
 
 
 def _alias(value: Any) -> Put:
-    selector = as_map(value, f"physical {' '.join(_ATTRIBUTES)}")
-    if not is_true(selector.get("physical", True)):  # an alias matches only physical links
+    selector = _as_map(value, f"physical {' '.join(_ATTRIBUTES)}")
+    if not _is_true(selector.get("physical", True)):  # an alias matches only physical links
         raise NotMechanicalError
-    texts = {key: as_text(selector[key]) for key in _ATTRIBUTES if selector.get(key)}
+    texts = {key: _as_text(selector[key]) for key in _ATTRIBUTES if selector.get(key)}
     terms = [
         cel_comparison("", text.lower() if key.endswith("Addr") else text).replace("disk.", _ATTRIBUTES[key], 1)
         for key, text in texts.items()
@@ -185,7 +187,7 @@ def _alias(value: Any) -> Put:
 
 def _bond(bond: Any, name: str) -> Iterator[Put]:
     yield from copies("BondConfig", bond, _BOND, name=name, skip="deviceSelectors", below=("bond",))
-    if aliases := [_alias(selector) for selector in as_list(bond.get("deviceSelectors"))]:
+    if aliases := [_alias(selector) for selector in _as_list(bond.get("deviceSelectors"))]:
         yield from aliases
         yield Put("BondConfig", ("links",), [alias.name for alias in aliases], name)
 
@@ -193,23 +195,23 @@ def _bond(bond: Any, name: str) -> Iterator[Put]:
 def _settings(link: Mapping[str, Any], kind: str, name: str) -> Iterator[Put]:
     if link.get("mtu"):
         yield Put(kind, ("mtu",), link["mtu"], name)
-    if addresses := [*as_list(link.get("addresses")), *filter(None, [link.get("cidr")])]:
+    if addresses := [*_as_list(link.get("addresses")), *filter(None, [link.get("cidr")])]:
         yield Put(kind, ("addresses",), [{"address": _prefix(address)} for address in addresses], name)
-    if routes := as_list(link.get("routes")):
+    if routes := _as_list(link.get("routes")):
         yield Put(kind, ("routes",), [*map(_route, routes)], name)
-    if is_true(link.get("dhcp")):
-        options = as_map(link.get("dhcpOptions"), "routeMetric ipv4 ipv6")
+    if _is_true(link.get("dhcp")):
+        options = _as_map(link.get("dhcpOptions"), "routeMetric ipv4 ipv6")
         metric = {"routeMetric": options["routeMetric"]} if options.get("routeMetric") else {}
         for version, default in (("4", True), ("6", False)):
-            if is_true(options.get(f"ipv{version}", default)):
+            if _is_true(options.get(f"ipv{version}", default)):
                 # The documents send the MAC address as a client identifier by default, and the field sends none.
                 yield Put(f"DHCPv{version}Config", (), {"clientIdentifier": "none", **metric}, name)
     if link.get("vip"):
-        yield Put("Layer2VIPConfig", ("link",), name, as_text(as_map(link["vip"], "ip").get("ip")))
+        yield Put("Layer2VIPConfig", ("link",), name, _as_text(_as_map(link["vip"], "ip").get("ip")))
 
 
 def _route(value: Any) -> dict[str, Any]:
-    route = {key: item for key, item in as_map(value, "network gateway source metric mtu").items() if item}
+    route = {key: item for key, item in _as_map(value, "network gateway source metric mtu").items() if item}
     network = route.pop("network", "")
     is_default = not network or (network in DEFAULT_DESTINATIONS and "gateway" in route)
     return route if is_default else {"destination": _prefix(network), **route}
@@ -218,14 +220,11 @@ def _route(value: Any) -> dict[str, Any]:
 def _prefix(value: Any) -> str:
     """Return an address with its prefix length, which only the field may omit."""
     try:
-        return ip_interface(as_text(value)).with_prefixlen
+        return ip_interface(_as_text(value)).with_prefixlen
     except ValueError:  # a template's expression
-        return as_text(value)
+        return _as_text(value)
 
 
-CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
-HOSTNAME = ("machine", "network", "hostname")
-_DISCOVERY = "https://discovery.talos.dev/"
 _Conversion = Callable[[MovedField, Any, Path], Iterable[Put]]
 
 
@@ -305,7 +304,7 @@ def _delete(name: str = "") -> _Conversion:
 
 def _drop_if(expected: bool) -> _Conversion:
     def drop(row: MovedField, value: Any, _: Path) -> list[Put]:
-        if is_true(value) != expected:
+        if _is_true(value) != expected:
             raise NotMechanicalError
         return []
 
@@ -318,7 +317,7 @@ def _named(*other_keys: str) -> _Conversion:
     def converter(row: MovedField, entry: Any, _: Path) -> Iterator[Put]:
         first, *rest = row.keys.split()
         name_key, keys = first.partition("=")[0], " ".join((*rest, *other_keys))
-        name = as_text(as_public(get(entry, name_key)))
+        name = _as_text(_as_public(get(entry, name_key)))
         yield Put(row.kind, (), {}, name)
         yield from copies(row.kind, entry, keys, name=name, skip=name_key)
 
@@ -326,43 +325,43 @@ def _named(*other_keys: str) -> _Conversion:
 
 
 def _hostname(row: MovedField, value: Any, _: Path) -> list[Put]:
-    return [Put(row.kind, (), {"auto": "off", "hostname": as_text(value)})] if value else []
+    return [Put(row.kind, (), {"auto": "off", "hostname": _as_text(value)})] if value else []
 
 
 def _install_disk(row: MovedField, value: Any, path: Path) -> list[Put]:
     if path[-1] == "disk":
-        disk = as_text(value)
+        disk = _as_text(value)
         match = f'"{disk}" in disk.symlinks' if disk.startswith("/dev/disk/") else f'disk.dev_path == "{disk}"'
     else:
-        selector = as_map(value, "size model serial modalias uuid wwid type busPath")
+        selector = _as_map(value, "size model serial modalias uuid wwid type busPath")
         try:
-            match = install_expression({key: as_text(item) for key, item in selector.items()})
+            match = install_expression({key: _as_text(item) for key, item in selector.items()})
         except ValueError:
             raise NotMechanicalError from None
     return [Put(row.kind, (*row.key, "match"), match)] if value else []
 
 
 def _wipe(row: MovedField, wipes: Any, _: Path) -> list[Put]:
-    return [Put(row.kind, row.key, True)] if is_true(wipes) else []
+    return [Put(row.kind, row.key, True)] if _is_true(wipes) else []
 
 
 def _kubelet_mount(row: MovedField, value: Any, _: Path) -> list[Put]:
     """Drop a mount of a user volume. From Talos 1.14, the kubelet sees everything under /var/mnt."""
-    mount = as_map(value, "source destination type options")
-    source = posixpath.normpath(as_text(mount.get("source")))
-    if source != posixpath.normpath(as_text(mount.get("destination"))) or not f"{source}/".startswith("/var/mnt/"):
+    mount = _as_map(value, "source destination type options")
+    source = posixpath.normpath(_as_text(mount.get("source")))
+    if source != posixpath.normpath(_as_text(mount.get("destination"))) or not f"{source}/".startswith("/var/mnt/"):
         raise NotMechanicalError
     return []
 
 
 def _scheduling(row: MovedField, is_allowed: Any, _: Path) -> list[Put]:
-    taint = {PATCH: "delete"} if is_true(is_allowed) else "NoSchedule"
+    taint = {PATCH: "delete"} if _is_true(is_allowed) else "NoSchedule"
     return [Put(row.kind, (*row.key, CONTROL_PLANE_ROLE), taint)]
 
 
 def _kube_prism(row: MovedField, value: Any, _: Path) -> list[Put]:
-    prism = as_map(value, "enabled port")
-    if not is_true(prism.get("enabled", True)):
+    prism = _as_map(value, "enabled port")
+    if not _is_true(prism.get("enabled", True)):
         return [deletion(row.kind)]
     return [Put(row.kind, ("port",), prism.get("port") or 7445)]
 
@@ -370,17 +369,17 @@ def _kube_prism(row: MovedField, value: Any, _: Path) -> list[Put]:
 def _talos_api_access(row: MovedField, value: Any, _: Path) -> list[Put]:
     kind = row.kind
     puts = copies(kind, value, row.keys, skip="enabled")
-    return [Put(kind, (), {}), *puts] if is_true(value.get("enabled", True)) else [deletion(kind)]
+    return [Put(kind, (), {}), *puts] if _is_true(value.get("enabled", True)) else [deletion(kind)]
 
 
 def _discovery(row: MovedField, value: Any, _: Path) -> list[Put]:
-    discovery = as_map(value, "enabled registries")
-    registries = as_map(discovery.get("registries"), "kubernetes service")
-    service = as_map(registries.get("service"), "disabled endpoint")
-    is_enabled = is_true(discovery.get("enabled", True))
-    if is_enabled and not is_true(as_map(registries.get("kubernetes"), "disabled").get("disabled", True)):
+    discovery = _as_map(value, "enabled registries")
+    registries = _as_map(discovery.get("registries"), "kubernetes service")
+    service = _as_map(registries.get("service"), "disabled endpoint")
+    is_enabled = _is_true(discovery.get("enabled", True))
+    if is_enabled and not _is_true(_as_map(registries.get("kubernetes"), "disabled").get("disabled", True)):
         raise NotMechanicalError
-    if not is_enabled or is_true(service.get("disabled")):
+    if not is_enabled or _is_true(service.get("disabled")):
         return [deletion(row.kind, "default")]
     is_set = "enabled" in discovery or service
     endpoint = service.get("endpoint") or _DISCOVERY
@@ -388,10 +387,10 @@ def _discovery(row: MovedField, value: Any, _: Path) -> list[Put]:
 
 
 def _cni(row: MovedField, value: Any, _: Path) -> Iterator[Put]:
-    kind, cni = row.kind, as_map(value, "name urls flannel")
+    kind, cni = row.kind, _as_map(value, "name urls flannel")
     if cni.get("name") in ("none", "custom"):
         yield deletion(kind)
-        for url in as_list(cni.get("urls")) if cni["name"] == "custom" else ():
+        for url in _as_list(cni.get("urls")) if cni["name"] == "custom" else ():
             yield _external_manifest(url)
     elif cni.get("name") in ("flannel", None) and not cni.get("urls"):
         yield Put(kind, (), {"backendType": "vxlan", "backendPort": 4789} if "name" in cni else {})
@@ -408,35 +407,35 @@ def manifest_name(url: str) -> str:
 
 
 def _external_manifest(url: Any) -> Put:
-    return Put("KubeExternalManifestConfig", ("url",), url, manifest_name(as_text(url)), below=())
+    return Put("KubeExternalManifestConfig", ("url",), url, manifest_name(_as_text(url)), below=())
 
 
 def _static_pod(row: MovedField, pod: Any, _: Path) -> list[Put]:
-    name = "-".join(as_text(get(pod, "metadata", key) or "default") for key in ("namespace", "name"))
-    return [Put(row.kind, ("pod",), pod, as_public(name))]
+    name = "-".join(_as_text(get(pod, "metadata", key) or "default") for key in ("namespace", "name"))
+    return [Put(row.kind, ("pod",), pod, _as_public(name))]
 
 
 def _nameservers(row: MovedField, servers: Any, _: Path) -> list[Put]:
-    return [Put(row.kind, row.key, [{"address": server} for server in as_list(as_public(servers))])]
+    return [Put(row.kind, row.key, [{"address": server} for server in _as_list(_as_public(servers))])]
 
 
 def _time(row: MovedField, value: Any, _: Path) -> Iterator[Put]:
-    kind, servers = row.kind, as_list(get(value, "servers"))
-    devices = [server for server in servers if as_text(server).startswith("/dev/")]
+    kind, servers = row.kind, _as_list(get(value, "servers"))
+    devices = [server for server in servers if _as_text(server).startswith("/dev/")]
     if devices not in ([], servers):
         raise NotMechanicalError
     yield from copies(
         kind, value, f"servers={'ptp.devices' if devices else 'ntp.servers'} bootTimeout", skip="disabled"
     )
     if "disabled" in value:
-        yield Put(kind, ("enabled",), not is_true(value["disabled"]))
+        yield Put(kind, ("enabled",), not _is_true(value["disabled"]))
 
 
 def _mirror(row: MovedField, value: Any, path: Path) -> Iterator[Put]:
     kind, name = row.kind, str(path[-1])
     yield from copies(kind, value, "skipFallback", name=name, skip="endpoints overridePath")
-    option = {"overridePath": True} if is_true(value.get("overridePath")) else {}
-    if not (urls := as_list(as_public(value.get("endpoints")))):
+    option = {"overridePath": True} if _is_true(value.get("overridePath")) else {}
+    if not (urls := _as_list(_as_public(value.get("endpoints")))):
         raise NotMechanicalError
     yield Put(kind, ("endpoints",), [{"url": url, **option} for url in urls], name)
 
@@ -449,13 +448,13 @@ def _registry_tls(row: MovedField, value: Any, path: Path) -> Iterator[Put]:
     kind, name = row.kind, str(path[-2])
     yield from copies(kind, value, "insecureSkipVerify", name=name, skip="ca clientIdentity")
     if value.get("ca"):
-        yield Put(kind, ("ca",), decode_pem(value["ca"]), name)
+        yield Put(kind, ("ca",), _decode_pem(value["ca"]), name)
     if value.get("clientIdentity"):
-        yield Put(kind, ("clientIdentity",), key_pair(value["clientIdentity"]), name)
+        yield Put(kind, ("clientIdentity",), _key_pair(value["clientIdentity"]), name)
 
 
 def _ca(row: MovedField, value: Any, _: Path) -> list[Put]:
-    pair = key_pair(value)
+    pair = _key_pair(value)
     return [Put(row.kind, row.key, pair) if "key" in pair else Put(row.kind, ("acceptedCAs",), [*pair.values()])]
 
 
@@ -475,14 +474,14 @@ _CONVERSIONS: Mapping[str, _Conversion] = {
     "entry": _named(),
     "external-manifest": lambda _row, url, _path: [_external_manifest(url)],
     "hostname": _hostname,
-    "interface": lambda _row, value, path: convert_interface(value, path),
+    "interface": lambda _row, value, path: _convert_interface(value, path),
     "kube-prism": _kube_prism,
     "kubelet-mount": _kubelet_mount,
     "map": lambda row, value, _: copies(row.kind, value, row.keys),
     "mirror": _mirror,
     "nameservers": _nameservers,
-    "negate": lambda row, value, _: [Put(row.kind, row.key, not is_true(value))],
-    "pem": lambda row, value, _: [Put(row.kind, row.key, decode_pem(value))],
+    "negate": lambda row, value, _: [Put(row.kind, row.key, not _is_true(value))],
+    "pem": lambda row, value, _: [Put(row.kind, row.key, _decode_pem(value))],
     "registry-auth": _registry_auth,
     "registry-tls": _registry_tls,
     "scheduling": _scheduling,

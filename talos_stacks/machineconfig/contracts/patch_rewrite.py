@@ -30,6 +30,12 @@ _ELSE, _END = "{% else %}\n", "{% endif %}\n"
 _BLOCK_TAG = re.compile(r"\{%[-+]?\s*(if|for|elif|else|endif|endfor)\b")
 _DELIMITER = re.compile(r"\{[{%#]")
 _ESCAPED = re.compile(r'\{\{ "(\{[{%#])" \}\}')
+_TOP = ("apiVersion",)
+_SEPARATOR = re.compile(r"^(---[ \t]*(?:#.*)?\n)", re.MULTILINE)
+_EXPRESSION = re.compile(r'\{\{(?:"(?:\\.|[^"\\\n])*"|[^"\n])*?\}\}')
+_CONDITIONAL = re.compile(r"(\{% if [^\n]* %\}\n)(.*)(\{% endif %\}\n)", re.DOTALL)
+_JINJA_COMMENT = re.compile(r"^( *)\{#-? *(.*?) *-?#\}$", re.MULTILINE)
+_STRATEGIC = "a strategic merge patch, which deletes a list entry with `$patch: delete`"
 
 
 def condition(contract: Contract) -> str:
@@ -86,9 +92,6 @@ def as_plain(template: str) -> str | None:
     return text if as_template(text) == template else None
 
 
-_TOP = ("apiVersion",)
-
-
 @dataclass
 class _Document:
     values: dict[str, Any]
@@ -101,7 +104,7 @@ class _Document:
         self.comments[path] = Comments((*old.above, *above), old.beside or beside)
 
 
-def write_documents(text: str, values: Mapping[str, Any], moves: list[Move]) -> list[tuple[str, str]]:
+def _write_documents(text: str, values: Mapping[str, Any], moves: list[Move]) -> list[tuple[str, str]]:
     """Return the kind and the text of each document for moves out of ``text``, which has ``values``."""
     documents: dict[str, _Document] = {}
     puts = [(move.source, put) for move in moves for put in move.puts]
@@ -146,13 +149,6 @@ def _value_or_none(values: Mapping[str, Any], path: Path) -> Any:
         return value_at(values, path)
     except LookupError:
         return None
-
-
-_SEPARATOR = re.compile(r"^(---[ \t]*(?:#.*)?\n)", re.MULTILINE)
-_EXPRESSION = re.compile(r'\{\{(?:"(?:\\.|[^"\\\n])*"|[^"\n])*?\}\}')
-_CONDITIONAL = re.compile(r"(\{% if [^\n]* %\}\n)(.*)(\{% endif %\}\n)", re.DOTALL)
-_JINJA_COMMENT = re.compile(r"^( *)\{#-? *(.*?) *-?#\}$", re.MULTILINE)
-_STRATEGIC = "a strategic merge patch, which deletes a list entry with `$patch: delete`"
 
 
 @dataclass(frozen=True)
@@ -241,7 +237,7 @@ def _rewrite_document(text: str, first_line: int, options: RewriteOptions, resul
     rest = text
     for move in reversed(moves):
         rest = remove_value(rest, move.source)
-    return _with_comments(text, _join(rest, write_documents(text, values, moves), options))
+    return _with_comments(text, _join(rest, _write_documents(text, values, moves), options))
 
 
 def _join(rest: str, documents: list[tuple[str, str]], options: RewriteOptions) -> str:

@@ -14,6 +14,11 @@ from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology.stackfile.layers import ValueOrigins
 
+Cause = Callable[[Change], str]
+"""A function that describes which file causes a change."""
+OriginsTable = Mapping[str, Mapping[str, Sequence[str]]]
+"""The content of origins.json: under `set` and `removed`, each path's origins, newest first."""
+
 
 class SourceLookup:
     """Finds the source of config fields. A node's origins are computed on its first lookup."""
@@ -64,12 +69,6 @@ class SourceLookup:
             return trace_origins(generate_args(plan.topology, node, patches, placeholder_bundle()), patches, files)
         except ConfigError:  # generating the config can require a real secret, and the plan has only placeholders
             return None
-
-
-Cause = Callable[[Change], str]
-"""A function that describes which file causes a change."""
-OriginsTable = Mapping[str, Mapping[str, Sequence[str]]]
-"""The content of origins.json: under `set` and `removed`, each path's origins, newest first."""
 
 
 def cause_finder(new: Callable[[], OriginsTable], old: Callable[[], OriginsTable] | None) -> Cause:

@@ -20,9 +20,11 @@ from talos_stacks.machinery.yaml.load import line as line_of
 
 Pairs = list[tuple[int | None, int | None]]
 """For each entry of the resulting list, its index in the previous list and its index in the patch."""
+_SECTION_DEPTH = 2
+"""The length of a path such as machine.kubelet."""
 
 
-def match_entries(kind: Type, before: list[Any], after: list[Any], patch: list[Any] | None) -> Pairs:
+def _match_entries(kind: Type, before: list[Any], after: list[Any], patch: list[Any] | None) -> Pairs:
     """Pair each entry of ``after`` with its source. ``patch`` is the patch's list, or None if the patch has none."""
     pairs = _deletion_pairs(before, after) if patch is None else _merge_pairs(kind, before, patch)
     if len(pairs) != len(after):
@@ -114,8 +116,6 @@ class ValueEvent:
 ValueEvents = tuple[ValueEvent, ...]
 Removals = tuple[tuple[str, Path, ValueEvents], ...]
 """The document title, path and steps of each value that was deleted and not set again."""
-_SECTION_DEPTH = 2
-"""The length of a path such as machine.kubelet."""
 
 
 @dataclass(frozen=True)
@@ -277,7 +277,7 @@ class Trace:
         self, kind: Type, history: History, before: list[Any], after: list[Any], position: Cursor, path: Path
     ) -> History:
         patch_items = position.value if isinstance(position.value, list) else None
-        pairs = match_entries(kind, before, after, patch_items)
+        pairs = _match_entries(kind, before, after, patch_items)
         inner: Type = kind.item if isinstance(kind, ListOf) else AnyMap()
         histories = []
         for index, (old, new) in enumerate(pairs):

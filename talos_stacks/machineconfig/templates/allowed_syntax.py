@@ -59,8 +59,29 @@ _FOREIGN_ATTRIBUTES: tuple[tuple[type, str], ...] = (
         for kind in (IPv4Address, IPv4Network, IPv4Interface, IPv6Address, IPv6Network, IPv6Interface)
     ),
 )
-CALLABLE = METHODS | frozenset(f"{_STRING_METHODS} get items keys values changed cycle".split())
+_CALLABLE = METHODS | frozenset(f"{_STRING_METHODS} get items keys values changed cycle".split())
 """Every method name that a template may call."""
+_FUNCTIONS = ("secret", "include", "range")
+EACH, SIZED, JOINED = "each item", "sized value", "joined text"
+"""The names of internal filters. They contain a space, so templates cannot use them."""
+_MAX_DEPTH = 100
+_ATTRIBUTE_COST = 20
+"""The steps charged for reading an attribute, because a property may iterate over all nodes."""
+_ALLOWED_NODES = (
+    *(nodes.Template, nodes.Output, nodes.TemplateData, nodes.If, nodes.For, nodes.Assign, nodes.AssignBlock),
+    *(nodes.With, nodes.Name, nodes.Const, nodes.List, nodes.Tuple, nodes.Dict, nodes.Pair, nodes.Keyword),
+    *(nodes.CondExpr, nodes.Filter, nodes.Test, nodes.Call, nodes.Getattr, nodes.Getitem, nodes.Slice, nodes.Concat),
+    *(nodes.Compare, nodes.Operand, nodes.BinExpr, nodes.UnaryExpr),
+)
+_OTHER_FILES = (nodes.Include, nodes.Import, nodes.FromImport, nodes.Extends)
+_INCLUDE_HINT = 'use {{ include("manifests/...") }} to insert a file unchanged, or put shared settings in another patch'
+_SYNTAX_HINT = "write it out in full, or put the computed value under data in the stack file"
+_FILTER_HINTS = {
+    "b64encode": "put the value under stringData, which needs no base64, or store it already encoded",
+    "format": "concatenate the parts with ~",
+    **dict.fromkeys(("to_yaml", "to_nice_yaml", "to_json", "quote"), "use | flow"),
+}
+"""The alternatives to filters that users know from other tools."""
 
 
 def allowed_names(kind: type) -> frozenset[str]:
@@ -79,30 +100,6 @@ def _names_of(kind: Any) -> frozenset[str]:
             allowed |= (data | fields & getattr(kind, "__dataclass_fields__", {}).keys()) & set(_VARIABLES.split())
             allowed |= fields & getattr(kind, "model_fields", {}).keys() | METHODS & vars(base).keys()
     return frozenset(allowed)
-
-
-FUNCTIONS = ("secret", "include", "range")
-EACH, SIZED, JOINED = "each item", "sized value", "joined text"
-"""The names of internal filters. They contain a space, so templates cannot use them."""
-_MAX_DEPTH = 100
-_ATTRIBUTE_COST = 20
-"""The steps charged for reading an attribute, because a property may iterate over all nodes."""
-_ALLOWED_NODES = (
-    *(nodes.Template, nodes.Output, nodes.TemplateData, nodes.If, nodes.For, nodes.Assign, nodes.AssignBlock),
-    *(nodes.With, nodes.Name, nodes.Const, nodes.List, nodes.Tuple, nodes.Dict, nodes.Pair, nodes.Keyword),
-    *(nodes.CondExpr, nodes.Filter, nodes.Test, nodes.Call, nodes.Getattr, nodes.Getitem, nodes.Slice, nodes.Concat),
-    *(nodes.Compare, nodes.Operand, nodes.BinExpr, nodes.UnaryExpr),
-)
-_OTHER_FILES = (nodes.Include, nodes.Import, nodes.FromImport, nodes.Extends)
-_INCLUDE_HINT = 'use {{ include("manifests/...") }} to insert a file unchanged, or put shared settings in another patch'
-_SYNTAX_HINT = "write it out in full, or put the computed value under data in the stack file"
-
-_FILTER_HINTS = {
-    "b64encode": "put the value under stringData, which needs no base64, or store it already encoded",
-    "format": "concatenate the parts with ~",
-    **dict.fromkeys(("to_yaml", "to_nice_yaml", "to_json", "quote"), "use | flow"),
-}
-"""The alternatives to filters that users know from other tools."""
 
 
 class ForbiddenSyntaxError(TemplateRejectedError):
@@ -148,10 +145,10 @@ def _check(node: nodes.Node) -> None:
 def _check_call(node: nodes.Call) -> None:
     called = node.node
     name = called.name if isinstance(called, nodes.Name) else called.attr if isinstance(called, nodes.Getattr) else ""
-    known = name in (CALLABLE if isinstance(called, nodes.Getattr) else FUNCTIONS)
+    known = name in (_CALLABLE if isinstance(called, nodes.Getattr) else _FUNCTIONS)
     if not known or node.dyn_args or node.dyn_kwargs:
         call = f"{name}(...)" if name else "this expression"
-        hint = f"available functions: {', '.join(FUNCTIONS)}; available methods: {', '.join(sorted(CALLABLE))}"
+        hint = f"available functions: {', '.join(_FUNCTIONS)}; available methods: {', '.join(sorted(_CALLABLE))}"
         raise ForbiddenSyntaxError(node.lineno, f"{call} cannot be called in a template", hint)
 
 

@@ -41,6 +41,14 @@ from talos_stacks.topology import Node, Topology, Zone
 NAMES = ("node", "cluster", "facts", "secret", "include")
 _MAX_LISTED = 12
 """The maximum number of names in a hint."""
+_MAX_NAME_LENGTH = 60
+"""The maximum length of a name in a message."""
+_INDEXABLE: Any = (Mapping, list, tuple, range, str)
+_NUMBER = re.compile("\ue000([0-9]+)\ue001")
+_LEADING = re.compile("(?:\ue000[0-9]+\ue001)*\ue000([0-9]+)\ue001")
+_SYNTAX_HINT = "fix the syntax, or put text for other tools between {% raw %} and {% endraw %}"
+_MAX_LINE_LENGTH = 400
+"""How many characters of a line are searched for the failing expression."""
 
 
 class UnknownNameError(UndefinedError):
@@ -128,12 +136,6 @@ def _members(value: object) -> Iterable[str]:
     return allowed_names(type(value))
 
 
-_MAX_NAME_LENGTH = 60
-"""The maximum length of a name in a message."""
-
-_INDEXABLE: Any = (Mapping, list, tuple, range, str)
-
-
 class Sandbox(ImmutableSandboxedEnvironment):
     """A Jinja environment that permits only allowlisted operations."""
 
@@ -202,14 +204,6 @@ class Sandbox(ImmutableSandboxedEnvironment):
         result = super().call_binop(context, operator, left, right)
         context.charge(result, reads=False)
         return result
-
-
-_NUMBER = re.compile("\ue000([0-9]+)\ue001")
-_LEADING = re.compile("(?:\ue000[0-9]+\ue001)*\ue000([0-9]+)\ue001")
-
-_SYNTAX_HINT = "fix the syntax, or put text for other tools between {% raw %} and {% endraw %}"
-_MAX_LINE_LENGTH = 400
-"""How many characters of a line are searched for the failing expression."""
 
 
 class TemplateRenderError(Exception):

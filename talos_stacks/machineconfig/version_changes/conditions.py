@@ -26,7 +26,7 @@ MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConf
 SEARCH_DOMAINS = ("machine", "network", "searchDomains")
 NAMESERVERS = ("machine", "network", "nameservers")
 NO_DEFAULT_DOMAIN = ("machine", "network", "disableSearchDomain")
-TIME_SERVERS = ("machine", "time", "servers")
+_TIME_SERVERS = ("machine", "time", "servers")
 FLEX_VOLUME_FOLDER = "/usr/libexec/kubernetes"
 DEFAULT_TIME_SERVER = "time.cloudflare.com"
 NRI_FOLDERS = ("/var/run/nri", "/run/nri")
@@ -34,6 +34,7 @@ NRI_PLUGIN = "io.containerd.nri.v1.nri"
 _ETCD_CLIENT_PORT, _ETCD_HTTP_PORT = 2379, 2383
 _KEEP_DEFAULT_DHCP = ("LinkAliasConfig", "Layer2VIPConfig")
 _SERVER_SECTION = re.compile(r"^\s*\[(?:grpc|metrics)\]", re.MULTILINE)
+_MAIN = (V1ALPHA1_KIND, "")
 
 
 def is_control_plane(final: FinalConfig) -> bool:
@@ -132,7 +133,7 @@ def uses_dhcp(final: FinalConfig) -> bool:
 
 def has_default_time_server(final: FinalConfig) -> bool:
     """Return whether the node synchronizes its time, and names no server. Talos ignores ``useNTS`` without servers."""
-    return not final.find(*TIME_SERVERS) and not final.find("machine", "time", "disabled")
+    return not final.find(*_TIME_SERVERS) and not final.find("machine", "time", "disabled")
 
 
 def has_default_etcd_metrics(final: FinalConfig) -> bool:
@@ -185,9 +186,6 @@ def _containerd_parts(final: FinalConfig) -> Iterator[str]:
             yield file.get("content", "")
 
 
-_MAIN = (V1ALPHA1_KIND, "")
-
-
 class _NewerDocument(Document):
     """A document that is written in full, even for a release that would leave out some of its values.
 
@@ -209,13 +207,13 @@ def with_sysctls(current: Configuration, desired: Configuration, keys: tuple[str
 
 def with_time_servers(current: Configuration, desired: Configuration) -> Configuration:
     """Return ``current`` with the desired time servers, if it has none."""
-    if current.find(*TIME_SERVERS) or not desired.find(*TIME_SERVERS):
+    if current.find(*_TIME_SERVERS) or not desired.find(*_TIME_SERVERS):
         return current
     for document in desired.of_kind("TimeSyncConfig"):
         return _of(
             current, _copies(current) | {document.id: _NewerDocument(document.kind, document.struct, document.values)}
         )
-    return _with_field(current, desired, TIME_SERVERS)
+    return _with_field(current, desired, _TIME_SERVERS)
 
 
 def with_executable_volumes(current: Configuration, desired: Configuration) -> Configuration:

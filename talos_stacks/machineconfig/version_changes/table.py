@@ -14,6 +14,18 @@ from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.releases.versions import Contract
 
+NO_SEARCH_DOMAINS = "{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}"
+TIME_SERVER_NTS = "time-server-nts"
+INSECURE_MOUNT = "mount: {secure: false}"
+# When Talos merges two documents of a volume, it erases the selector and the size unless the later one repeats them.
+_INSECURE_VOLUME = (
+    '{% if "NAME" in facts.volumes %}{% set it = facts.volumes["NAME"] %}'
+    '{apiVersion: v1alpha1, kind: UserVolumeConfig, name: "NAME", ' + INSECURE_MOUNT + ","
+    " provisioning: {diskSelector: {match: {{ facts.disk_expression(it.disk) | flow }} },"
+    " minSize: {{ it.volume.min_size }} } }{% endif %}"
+)
+_IPVS_MODULES = ("ip_vs", "ip_vs_rr", "ip_vs_wrr", "ip_vs_lc", "ip_vs_sh", "ip_vs_mh", "xt_ipvs")
+
 
 @dataclass(frozen=True, kw_only=True)
 class VersionChange:
@@ -49,19 +61,6 @@ class VersionChange:
     """The v1alpha1 fields that Talos rejects beside the patch, each with the words that precede it in the hint."""
     before_boot: Callable[[Configuration, Configuration], Configuration] | None = None
     """Adds the user's choice from the desired config (second) to the config that the node has before its upgrade."""
-
-
-NO_SEARCH_DOMAINS = "{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}"
-TIME_SERVER_NTS = "time-server-nts"
-INSECURE_MOUNT = "mount: {secure: false}"
-# When Talos merges two documents of a volume, it erases the selector and the size unless the later one repeats them.
-_INSECURE_VOLUME = (
-    '{% if "NAME" in facts.volumes %}{% set it = facts.volumes["NAME"] %}'
-    '{apiVersion: v1alpha1, kind: UserVolumeConfig, name: "NAME", ' + INSECURE_MOUNT + ","
-    " provisioning: {diskSelector: {match: {{ facts.disk_expression(it.disk) | flow }} },"
-    " minSize: {{ it.volume.min_size }} } }{% endif %}"
-)
-_IPVS_MODULES = ("ip_vs", "ip_vs_rr", "ip_vs_wrr", "ip_vs_lc", "ip_vs_sh", "ip_vs_mh", "xt_ipvs")
 
 
 def _sysctls(check: str, effect: str, old_values: Mapping[str, int]) -> VersionChange:

@@ -24,9 +24,27 @@ LISTS: Mapping[str, Mapping[str, str]] = {
 """The API lists that identify the CNI in a running cluster: query parameters by path."""
 _CILIUM, _FLANNEL, _CALICO = "cilium", "kube-flannel-ds", "calico-node"
 _TARGET = "network.cniPorts in the stack file"
+Path = tuple[str, ...]
+_KUBEADM_DEFAULTS: Mapping[Path, tuple[str, ...]] = {
+    ("bindAddress",): ("0.0.0.0", "::"),  # noqa: S104 - only compared, never bound
+    ("clientConnection", "kubeconfig"): ("/var/lib/kube-proxy/kubeconfig.conf",),
+}
+"""The values that kubeadm sets by default."""
+_ZERO: tuple[object, ...] = ("", "0s", "0", 0, [], {})
+_NULLABLE = frozenset(
+    (
+        *(("conntrack", name) for name in ("maxPerCore", "min", "tcpCloseWaitTimeout", "tcpEstablishedTimeout")),
+        *(("iptables", "localhostNodePorts"), ("iptables", "masqueradeBit"), ("nftables", "masqueradeBit")),
+        ("oomScoreAdj",),
+    )
+)
+"""Fields whose default is null, so that zero is an explicit setting."""
+LONGHORN_GUIDE = "docs/reference/kubeadm-migration.md#longhorn"
+_EXTENSIONS = f"the extensions {join_names(LONGHORN_EXTENSIONS)}"
+_VOLUME = "a data volume for its replicas"
 
 
-def convert_cni(existing: SourceCluster, out: ConversionBuilder) -> None:
+def _convert_cni(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Set ``network.cniPorts`` for a known CNI. Without that key, a stack opens Cilium's default ports."""
     agents = {
         str((daemon_set.value.get("metadata") or {}).get("name")): daemon_set
@@ -85,7 +103,6 @@ def _calico_ports(pools: list[Object]) -> dict[str, Any]:
     return {"tcp": [179, 5473], **udp, **({"ipip": True} if is_enabled("ipipMode") else {})}
 
 
-Path = tuple[str, ...]
 _FLAGS: Mapping[Path, str] = {
     ("bindAddress",): "bind-address",
     ("bindAddressHardFail",): "bind-address-hard-fail",
@@ -128,23 +145,9 @@ _FLAGS: Mapping[Path, str] = {
     ("showHiddenMetricsForVersion",): "show-hidden-metrics-for-version",
 }
 """The flag for each KubeProxyConfiguration field. Talos configures kube-proxy with flags."""
-_KUBEADM_DEFAULTS: Mapping[Path, tuple[str, ...]] = {
-    ("bindAddress",): ("0.0.0.0", "::"),  # noqa: S104 - only compared, never bound
-    ("clientConnection", "kubeconfig"): ("/var/lib/kube-proxy/kubeconfig.conf",),
-}
-"""The values that kubeadm sets by default."""
-_ZERO: tuple[object, ...] = ("", "0s", "0", 0, [], {})
-_NULLABLE = frozenset(
-    (
-        *(("conntrack", name) for name in ("maxPerCore", "min", "tcpCloseWaitTimeout", "tcpEstablishedTimeout")),
-        *(("iptables", "localhostNodePorts"), ("iptables", "masqueradeBit"), ("nftables", "masqueradeBit")),
-        ("oomScoreAdj",),
-    )
-)
-"""Fields whose default is null, so that zero is an explicit setting."""
 
 
-def convert_kube_proxy(existing: SourceCluster, out: ConversionBuilder) -> None:
+def _convert_kube_proxy(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Convert each kube-proxy setting, or report that it is dropped."""
     config, document = existing.configuration, existing.first("KubeProxyConfiguration")
     if not config.has_proxy:
@@ -196,11 +199,6 @@ def _flag_value(value: object) -> str:
     if isinstance(value, list):
         return ",".join(map(_flag_value, value))
     return str(value).lower() if isinstance(value, bool) else str(value)
-
-
-LONGHORN_GUIDE = "docs/reference/kubeadm-migration.md#longhorn"
-_EXTENSIONS = f"the extensions {join_names(LONGHORN_EXTENSIONS)}"
-_VOLUME = "a data volume for its replicas"
 
 
 def longhorn_managers(existing: SourceCluster) -> Iterator[Object]:
@@ -262,8 +260,8 @@ def convert_addons(existing: SourceCluster, out: ConversionBuilder) -> None:
     network["cni"] = Commented("none", ("The existing CNI stays. Talos does not install another.",))
     note = "kubeadm's kube-proxy, if any, stays unchanged. To let Talos manage it, delete its DaemonSet first."
     network["kubeProxy"] = Commented(False, (note, "Services are then not updated until `up` has run with `true`."))
-    convert_cni(existing, out)
-    convert_kube_proxy(existing, out)
+    _convert_cni(existing, out)
+    _convert_kube_proxy(existing, out)
     _convert_dns(existing, out)
 
 

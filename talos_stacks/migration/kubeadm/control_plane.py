@@ -37,6 +37,15 @@ _FILES = ("audit-policy-file", "audit-log-path", "admission-control-config-file"
 """Flags that name a file whose path, and sometimes content, is chosen by Talos."""
 _ADMISSION = ("cluster", "apiServer", "admissionControl")
 _POD_SECURITY = "PodSecurity"
+_CLOUD_PATH = ("cluster", "externalCloudProvider", "enabled")
+_ETCD_DATA_DIR = "/var/lib/etcd"
+_FLEX_FLAG = "flex-volume-plugin-dir"
+_FLEX_DEFAULT = "/usr/libexec/kubernetes/kubelet-plugins/volume/exec"
+_SCHEDULER_FIELDS_SET_BY_TALOS = frozenset({"apiVersion", "kind", "clientConnection"})
+_STACKING_HINT = (
+    "take a snapshot, then turn one member at a time into kubeadm's static pod, with the same CA and data"
+    " (docs/reference/kubeadm-migration.md#etcd-under-systemd)"
+)
 
 
 def convert_api_server(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
@@ -162,17 +171,6 @@ def _report_changed_defaults(
     if "audit-policy-file" not in arguments:
         why = "Talos logs the metadata of every request to /var/log/audit/kube on the control plane nodes"
         out.change(config.location("apiServer", "extraArgs", "audit-policy-file"), "", why)
-
-
-_CLOUD_PATH = ("cluster", "externalCloudProvider", "enabled")
-_ETCD_DATA_DIR = "/var/lib/etcd"
-_FLEX_FLAG = "flex-volume-plugin-dir"
-_FLEX_DEFAULT = "/usr/libexec/kubernetes/kubelet-plugins/volume/exec"
-_SCHEDULER_FIELDS_SET_BY_TALOS = frozenset({"apiVersion", "kind", "clientConnection"})
-_STACKING_HINT = (
-    "take a snapshot, then turn one member at a time into kubeadm's static pod, with the same CA and data"
-    " (docs/reference/kubeadm-migration.md#etcd-under-systemd)"
-)
 
 
 def convert_control_plane(existing: SourceCluster, out: ConversionBuilder) -> None:

@@ -48,9 +48,32 @@ _GROUPS = Blank("the IDs of the old workers' groups that admit load balancers an
 _POOL = Blank(
     "the ID of the API's pool; without one, delete this key and the `server` of each control plane machine", text='""'
 )
+_KEY_ORDER = (
+    *(
+        "name",
+        "versions",
+        "architecture",
+        "secrets",
+        "imported",
+        "endpoint",
+        "network",
+        "apiServer",
+        "allowSchedulingOnControlPlanes",
+    ),
+    *("platform", "kubeadm", "nodes", "waivers"),
+)
+_SECRETS = Commented(
+    {"importFrom": "machineSecrets"}, ("The cluster's PKI. Import it with `talos-stacks kubeadm import`.",)
+)
+_NETWORK = {"nodes": Blank("the subnet of the nodes, such as 10.0.0.0/24; also add gateway and nameservers")}
+_KUBEADM_NOTES = (
+    "The machines that run now. A machine is removed after the node that `replaces` it has joined, or before if that",
+    "node reuses its address. An update pauses after the node in `upTo`; name a later one, or remove it, to continue.",
+)
+_OPENSTACK_NOTE = "Also add applicationCredential, and the old machines' network as `network: { id: ID, subnet: ID }`."
 
 
-def convert_cloud(existing: SourceCluster, platform: str | None, out: ConversionBuilder) -> None:
+def _convert_cloud(existing: SourceCluster, platform: str | None, out: ConversionBuilder) -> None:
     """Keep the cloud provider, and complete the machines and nodes in ``out.stack``."""
     nodes = kubeadm_node_objects(existing)
     _convert_provider(nodes, out)
@@ -149,31 +172,6 @@ def _first_label(node: Object, names: tuple[str, ...]) -> str:
     return next((name for name in names if labels_of(node).get(name)), "")
 
 
-_KEY_ORDER = (
-    *(
-        "name",
-        "versions",
-        "architecture",
-        "secrets",
-        "imported",
-        "endpoint",
-        "network",
-        "apiServer",
-        "allowSchedulingOnControlPlanes",
-    ),
-    *("platform", "kubeadm", "nodes", "waivers"),
-)
-_SECRETS = Commented(
-    {"importFrom": "machineSecrets"}, ("The cluster's PKI. Import it with `talos-stacks kubeadm import`.",)
-)
-_NETWORK = {"nodes": Blank("the subnet of the nodes, such as 10.0.0.0/24; also add gateway and nameservers")}
-_KUBEADM_NOTES = (
-    "The machines that run now. A machine is removed after the node that `replaces` it has joined, or before if that",
-    "node reuses its address. An update pauses after the node in `upTo`; name a later one, or remove it, to continue.",
-)
-_OPENSTACK_NOTE = "Also add applicationCredential, and the old machines' network as `network: { id: ID, subnet: ID }`."
-
-
 @dataclass(frozen=True)
 class Conversion:
     """The outcome of each setting. ``files`` maps project paths to content, and is empty if anything is unsupported."""
@@ -206,7 +204,7 @@ def convert(
     convert_control_plane(existing, out)
     convert_kubelet(existing, out)
     convert_nodes(existing, out, platform)
-    convert_cloud(existing, platform, out)
+    _convert_cloud(existing, platform, out)
     convert_storage(existing, out)
     convert_pod_defaults(existing, out)
     out.reject_unused_waivers()

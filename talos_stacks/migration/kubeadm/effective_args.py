@@ -86,7 +86,7 @@ _ARGUMENTS = {
         "watch-progress-notify-interval": "5s",
     },
 }
-RESOURCES = {
+_RESOURCES = {
     "apiServer": {"cpu": "250m"},
     "controllerManager": {"cpu": "200m"},
     "scheduler": {"cpu": "100m"},
@@ -100,6 +100,9 @@ PER_NODE = frozenset(
     )
 )
 """Flags that differ on each control plane node. Talos derives them itself."""
+METRICS_FLAG = "listen-metrics-urls"
+MACHINE_ADDRESS = re.compile(r"(?<=://)(?!127\.|0\.0\.0\.0|\[::1?\])([0-9.]+|\[[0-9a-fA-F:]+\])(?=:)")
+"""An address in a URL that belongs to one machine, unlike a loopback address or the one for all interfaces."""
 
 
 def default_arguments(section: str, config: ClusterConfiguration) -> dict[str, tuple[str, ...]]:
@@ -120,11 +123,6 @@ def default_arguments(section: str, config: ClusterConfiguration) -> dict[str, t
         for name, field in (("etcd-cafile", "caFile"), ("etcd-certfile", "certFile"), ("etcd-keyfile", "keyFile")):
             arguments[name] = (str(config.external_etcd.get(field)),)
     return arguments
-
-
-METRICS_FLAG = "listen-metrics-urls"
-MACHINE_ADDRESS = re.compile(r"(?<=://)(?!127\.|0\.0\.0\.0|\[::1?\])([0-9.]+|\[[0-9a-fA-F:]+\])(?=:)")
-"""An address in a URL that belongs to one machine, unlike a loopback address or the one for all interfaces."""
 
 
 @dataclass(frozen=True)
@@ -166,7 +164,7 @@ def effective_settings(
     if not pods:
         return EffectiveSettings(section, custom, component.volumes, component.variables, {}, config.location(section))
     first = pods[0]
-    resources = {} if first.resources == {"requests": RESOURCES[section]} else first.resources
+    resources = {} if first.resources == {"requests": _RESOURCES[section]} else first.resources
     return EffectiveSettings(
         section, custom, _volumes(component, pods), first.variables, resources, first.location("resources")
     )

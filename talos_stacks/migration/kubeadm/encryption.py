@@ -26,6 +26,10 @@ _WILDCARDS = frozenset(("*.", "*.*"))
 """The wildcards that cover Secrets."""
 _KMS = "kms"
 _RESTART = "on every control plane node, one at a time, and restart its API server"
+_MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
+_KUBESPRAY_FILE = "/secrets_encryption.yaml"
+_SECRETBOX_PATH = ("cluster", "secretboxEncryptionSecret")
+_REASON = "the kubeadm API servers can decrypt Secrets only with their own keys"
 
 
 @dataclass(frozen=True)
@@ -103,7 +107,7 @@ def for_document(entries: Sequence[Entry]) -> list[Entry]:
     return [replace(entry, unreadable=tuple(key for key in entry.keys if key.provider == _KMS)) for entry in entries]
 
 
-def for_fields(entries: Sequence[Entry]) -> list[Entry]:
+def _for_fields(entries: Sequence[Entry]) -> list[Entry]:
     """Mark what Talos cannot read before 1.14. Secrets get an entry of their own, which comes first."""
     result: list[Entry] = []
     if keys := _keys_for_secrets(entries):
@@ -128,7 +132,7 @@ def _keys_for_secrets(entries: Sequence[Entry]) -> tuple[Key, ...]:
     return tuple(dict.fromkeys(keys))
 
 
-def describe_problems(entries: Sequence[Entry]) -> list[str]:
+def _describe_problems(entries: Sequence[Entry]) -> list[str]:
     """Return each reason why Talos cannot read the cluster's data."""
     problems = []
     for entry in entries:
@@ -139,7 +143,7 @@ def describe_problems(entries: Sequence[Entry]) -> list[str]:
     return list(dict.fromkeys(problems))
 
 
-def describe_steps(entries: Sequence[Entry]) -> str:
+def _describe_steps(entries: Sequence[Entry]) -> str:
     """Return the numbered steps after which Talos can read everything, and during which every API server can."""
     reading = [replace(entry, keys=tuple(dict.fromkeys((*entry.keys, *entry.kept)))) for entry in entries]
     writing = [replace(entry, keys=tuple(dict.fromkeys((*entry.kept, *entry.keys)))) for entry in entries]
@@ -174,12 +178,6 @@ def _rewrite_command(entries: Sequence[Entry]) -> str:
     return f"for r in {resources}; do kubectl get $r -A -o json | kubectl replace -f -; done"
 
 
-_MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
-_KUBESPRAY_FILE = "/secrets_encryption.yaml"
-_SECRETBOX_PATH = ("cluster", "secretboxEncryptionSecret")
-_REASON = "the kubeadm API servers can decrypt Secrets only with their own keys"
-
-
 def disable(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
     """Keep Talos from encrypting Secrets while there are kubeadm API servers, which lack the key."""
     why = (
@@ -198,8 +196,8 @@ def convert(existing: SourceCluster, argument: Argument, talos: Version, out: Co
     if document is None:
         return
     entries = read_entries(document)
-    marked = for_document(entries) if encrypts_in_steps(talos) else for_fields(entries)
-    if problems := describe_problems(marked):
+    marked = for_document(entries) if encrypts_in_steps(talos) else _for_fields(entries)
+    if problems := _describe_problems(marked):
         message = f"{join_names(problems)}, which Talos cannot read"
         out.reject(argument.location, argument.value, message, _hint(argument, entries, marked))
         return
@@ -218,10 +216,10 @@ def _all_keys(entries: Sequence[Entry]) -> Iterator[Key]:
 
 
 def _hint(argument: Argument, entries: Sequence[Entry], marked: Sequence[Entry]) -> str:
-    hint = describe_steps(marked)
+    hint = _describe_steps(marked)
     if argument.value.endswith(_KUBESPRAY_FILE):
         hint += ", and never run Kubespray after step 1, because it would overwrite the file"
-    if not describe_problems(for_document(entries)):
+    if not _describe_problems(for_document(entries)):
         hint = f"pass `--talos {DEFAULT_TALOS}`, which takes the file as it is but needs etcd 3.6, or else {hint}"
     return f"{hint} ({_MANUAL})"
 

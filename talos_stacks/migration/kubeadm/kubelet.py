@@ -55,6 +55,16 @@ _PER_NODE_FLAGS = frozenset(
 """Flags that are specific to one node."""
 _ZERO: tuple[object, ...] = ("0s", "", None, 0, {}, [])
 _CONFIG = ("machine", "kubelet", "extraConfig")
+_KUBELET = ("machine", "kubelet")
+_DEFAULT_MAX_PODS = 110
+_BUILT_IN_RESOURCES = ("cpu", "memory", "pods", "ephemeral-storage")
+_UNREAD = (
+    "the kubelets' own flags (/var/lib/kubelet/kubeadm-flags.env, /etc/default/kubelet) are not read;"
+    " put those that you need into machine.kubelet.extraArgs",
+    "containerd's mirrors, credentials and runtimes are not read; use network.registryMirrors and patches",
+    "the machines' sysctls, kernel modules and packages are not read, and Talos's kernel is hardened: it denies user"
+    " namespaces, unprivileged BPF and perf events; use machine.sysctls, machine.kernel.modules and extensions",
+)
 
 
 def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
@@ -197,18 +207,6 @@ def _without_zeros(value: Any) -> Any:
     if not isinstance(value, Mapping):
         return value
     return {key: _without_zeros(item) for key, item in value.items() if not _is_empty(item)}
-
-
-_KUBELET = ("machine", "kubelet")
-_DEFAULT_MAX_PODS = 110
-_BUILT_IN_RESOURCES = ("cpu", "memory", "pods", "ephemeral-storage")
-_UNREAD = (
-    "the kubelets' own flags (/var/lib/kubelet/kubeadm-flags.env, /etc/default/kubelet) are not read;"
-    " put those that you need into machine.kubelet.extraArgs",
-    "containerd's mirrors, credentials and runtimes are not read; use network.registryMirrors and patches",
-    "the machines' sysctls, kernel modules and packages are not read, and Talos's kernel is hardened: it denies user"
-    " namespaces, unprivileged BPF and perf events; use machine.sysctls, machine.kernel.modules and extensions",
-)
 
 
 def convert_pod_defaults(existing: SourceCluster, out: ConversionBuilder) -> None:

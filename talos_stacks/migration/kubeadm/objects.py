@@ -21,6 +21,11 @@ _BOOLEANS = {
 }
 """The booleans of YAML 1.1, which Kubernetes reads."""
 _IPV4 = re.compile(r"\d+(\.\d+){3}")
+COREFILE = "Corefile"
+CERTIFICATE = "PEM certificate"
+SECURITY_GROUP = "SecurityGroup"
+_PEM = "-----BEGIN CERTIFICATE-----"
+_CONFIG_MAPS = frozenset({"kubeadm-config", "kubelet-config", "kube-proxy", "coredns"})
 
 
 def parse_version(text: str) -> Version | None:
@@ -41,20 +46,13 @@ def normalize_subnet(text: str) -> str:
     return text.strip()
 
 
-def normalize_booleans(node: Node) -> None:
+def _normalize_booleans(node: Node) -> None:
     """Rewrite unquoted values such as ``yes`` and ``off`` in a YAML document to true and false."""
     if isinstance(node, ScalarNode) and node.tag == PLAIN:
         node.value = _BOOLEANS.get(node.value, node.value)
     elif isinstance(node, SequenceNode | MappingNode):
         for item in node.value:
-            normalize_booleans(item[1] if isinstance(node, MappingNode) else item)
-
-
-COREFILE = "Corefile"
-CERTIFICATE = "PEM certificate"
-SECURITY_GROUP = "SecurityGroup"
-_PEM = "-----BEGIN CERTIFICATE-----"
-_CONFIG_MAPS = frozenset({"kubeadm-config", "kubelet-config", "kube-proxy", "coredns"})
+            _normalize_booleans(item[1] if isinstance(node, MappingNode) else item)
 
 
 @dataclass(frozen=True)
@@ -90,7 +88,7 @@ def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
             objects.append(Object(file, {"kind": CERTIFICATE, "text": text}))
             continue
         try:
-            objects += (item for value in _load(text) for item in read_value(file, value))
+            objects += (item for value in _load(text) for item in _read_value(file, value))
         except ConfigError as error:
             problem, hint = error.problems[0], "pass an unmodified copy of the file"
             errors.append(Finding(Location(file, problem.line), f"is not valid YAML: {problem.message}", hint))
@@ -103,11 +101,11 @@ def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
 
 def _load(text: str) -> Iterator[Any]:
     for document in compose(text, is_dump=True):
-        normalize_booleans(document)
+        _normalize_booleans(document)
         yield value_of(document)
 
 
-def read_value(file: str, value: object) -> Iterator[Object]:
+def _read_value(file: str, value: object) -> Iterator[Object]:
     """Yield an object, or the items of a list. Also yield the documents in one of kubeadm's ConfigMaps."""
     if not isinstance(value, Mapping) or not value.get("kind"):
         return
@@ -117,7 +115,7 @@ def read_value(file: str, value: object) -> Iterator[Object]:
     if kind.endswith("List") and isinstance(value.get("items"), list):
         for item in (entry for entry in value["items"] if isinstance(entry, Mapping)):
             # The API omits the kind of list items.
-            yield from read_value(file, {"kind": kind.removesuffix("List"), **item})
+            yield from _read_value(file, {"kind": kind.removesuffix("List"), **item})
         return
     yield Object(_describe(kind, value) if "uid" in (value.get("metadata") or {}) else file, value)
     if kind == "ConfigMap":
@@ -130,7 +128,7 @@ def from_api(values: Iterable[Mapping[str, Any]]) -> Iterator[Object]:
     for value in values:
         if str(value["kind"]).endswith("List"):
             yield Object("the API", {"kind": value["kind"]})
-        yield from read_value("the API", value)
+        yield from _read_value("the API", value)
 
 
 def served_certificate(address: str, certificate: str) -> Object:

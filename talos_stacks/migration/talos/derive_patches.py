@@ -24,14 +24,14 @@ DISKS = frozenset({("machine", "install", "disk"), ("machine", "install", "diskS
 """The install disk fields."""
 REPLACED_MAPS = frozenset({("cluster", "apiServer", "auditPolicy")})
 """Maps that a patch replaces rather than merges."""
-SPLIT_KINDS = (
+_SPLIT_KINDS = (
     *("KubeNodeConfig", "KubeletConfig", "KubeAPIServerConfig", "KubeControllerManagerConfig", "KubeSchedulerConfig"),
     *("ResolverConfig", "SysctlConfig", "SysfsConfig"),
 )
 """The documents with independent settings, which are shared and put into files one by one."""
 _MERGED_KINDS = frozenset(
     (
-        *("VolumeConfig", "TimeSyncConfig", "EnvironmentConfig", *SPLIT_KINDS),
+        *("VolumeConfig", "TimeSyncConfig", "EnvironmentConfig", *_SPLIT_KINDS),
         *(mapping.kind for mapping in FIELD_MAPPINGS if mapping.kind not in OPTIONAL_KINDS),
     )
 )
@@ -210,7 +210,7 @@ def patch_of(settings: Iterable[PatchSetting]) -> Documents:
 
 
 def _settings(title: str, path: Path, value: Any) -> Iterator[PatchSetting]:
-    is_split = title in (MAIN, *SPLIT_KINDS) and isinstance(value, dict) and path not in REPLACED_MAPS
+    is_split = title in (MAIN, *_SPLIT_KINDS) and isinstance(value, dict) and path not in REPLACED_MAPS
     keys = [key for key in value if path or key not in ("apiVersion", "kind")] if is_split else []
     if not keys or "$patch" in keys:
         yield PatchSetting(title, path, value)

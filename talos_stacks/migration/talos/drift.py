@@ -18,6 +18,8 @@ from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.topology.images import OFFICIAL_INSTALLER
 
 _HOSTNAME_KIND = "HostnameConfig"
+_SHOWN_DEPTH = 2
+"""Deeper keys can be the user's own, and thus secret."""
 
 
 def normalize_config(documents: Documents, machine: Machine, contract: Contract) -> Documents:
@@ -64,10 +66,6 @@ def _without(values: Mapping[str, Any], path: tuple[str, ...]) -> dict[str, Any]
         return rest
     inner = _without(values[key] or {}, tuple(rest_of_path))
     return {name: inner if name == key else value for name, value in values.items()} if inner else rest
-
-
-_SHOWN_DEPTH = 2
-"""Deeper keys can be the user's own, and thus secret."""
 
 
 @dataclass(frozen=True)

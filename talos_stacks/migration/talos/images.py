@@ -20,6 +20,8 @@ from talos_stacks.topology.topology import DEFAULT_IMAGE
 _CONTENT_KEYS = ("keepExtensionOrder", "extensions", "extraKernelArgs", "overlay", "customization")
 _ARM = "arm64"
 _PUBLIC_HOST = IMAGE_FACTORY.removeprefix("https://")
+_MAX_LISTED = 2
+_MAX_LENGTH = 40
 
 
 @dataclass(frozen=True)
@@ -143,10 +145,6 @@ def _has_tpm_key(machine: Machine) -> bool:
     paths = (("machine", "systemDiskEncryption", "*"), ("encryption",))
     documents = machine.configuration.documents
     return any(any(all_at(document.values, *path, "keys", "*", "tpm")) for document in documents for path in paths)
-
-
-_MAX_LISTED = 2
-_MAX_LENGTH = 40
 
 
 def name_images(cluster: dict[str, Any]) -> None:

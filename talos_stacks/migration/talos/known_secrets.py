@@ -32,6 +32,13 @@ _BASE32 = re.compile(r"[A-Z2-7]{5,}")
 _BASE64_WORDS = (re.compile(r"[A-Za-z0-9]{4,}"), re.compile(r"[A-Za-z0-9+/]{4,}"))
 _BASE64_LINES = re.compile(r"(?:[\w+/-]{16,}\s+|[\w+/-]+\r?\n\s*)*[\w+/-]+", re.ASCII)
 """Base64 in either alphabet that may be wrapped, and may follow other text such as the path of a URL."""
+MIN_EMBEDDED = 3
+"""A shorter value counts only as a whole text, because it would match everywhere."""
+_MIN_INSIDE_WORD = 8
+"""A shorter value counts only as a whole word."""
+BOOLEANS = ("true", "false")
+_SHORTENED = re.compile(r".{4,64}?(?=\.\.\.)")
+"""The text before an ellipsis. Findings and Go's YAML library show only the start of a long value."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -60,7 +67,7 @@ class Decoding:
         return (exact, exact + 1) if source[start:end] == decoded else (start, end)
 
 
-def decodings_of(text: str) -> list[Decoding]:
+def _decodings_of(text: str) -> list[Decoding]:
     """Return a text and everything that it may encode. Most results are noise, because the encoding is unknown."""
     by_text = {text: Decoding(text)}
     done = 0
@@ -119,15 +126,6 @@ def _pad(digits: str, group: int, zero: str) -> str:
     return digits + zero * (-len(digits) % group)
 
 
-MIN_EMBEDDED = 3
-"""A shorter value counts only as a whole text, because it would match everywhere."""
-_MIN_INSIDE_WORD = 8
-"""A shorter value counts only as a whole word."""
-BOOLEANS = ("true", "false")
-_SHORTENED = re.compile(r".{4,64}?(?=\.\.\.)")
-"""The text before an ellipsis. Findings and Go's YAML library show only the start of a long value."""
-
-
 class KnownSecrets:
     """Secret values by the name that they have in their encrypted file.
 
@@ -168,7 +166,7 @@ class KnownSecrets:
             return []
         text = str(value)
         if text not in self._names_by_text:  # decoding a large manifest takes seconds
-            texts = [decoding.text for decoding in decodings_of(text)]
+            texts = [decoding.text for decoding in _decodings_of(text)]
             found = [name for name, pattern in self._patterns.items() if any(map(pattern.search, texts))]
             self._names_by_text[text] = found
         return list(self._names_by_text[text])
@@ -177,7 +175,7 @@ class KnownSecrets:
         """Return a message with ``(secret)`` in place of each secret, or of the start of one."""
         spans = [
             decoding.original_span(*match.span())
-            for decoding in decodings_of(message)
+            for decoding in _decodings_of(message)
             for pattern in self._patterns.values()
             for match in pattern.finditer(decoding.text)
         ]

@@ -20,6 +20,8 @@ from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.images import OFFICIAL_INSTALLER
 
+_IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")
+
 
 def own_address(config: Configuration, kubelet_networks: Sequence[IPv4Network]) -> IPv4Address | None:
     """Return the node's static address, or None if DHCP may assign it or several networks are equally likely.
@@ -60,9 +62,6 @@ def _ipv4_addresses(*texts: str) -> list[IPv4Address]:
         except ValueError:
             continue
     return addresses
-
-
-_IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")
 
 
 @dataclass(frozen=True)

@@ -27,6 +27,19 @@ INCLUSION = rf'{_CALL}|\({_CALL} ~ "(?:\\n)+"\)'
 _LONG_TEXT = 8 << 10
 """The length from which a text gets a file of its own, because the size of a template is limited."""
 _MAX_NAME_LENGTH = 60
+NodeData = dict[str, dict[str, Any]]
+"""The ``data`` of each node, by its name."""
+NAME, _ADDRESS = "node.name", "node.address"
+_LAST_OCTET = '(node.address | string).split(".") | last'
+NODE_VARIABLES = (NAME, _ADDRESS, _LAST_OCTET)
+"""The template variables that the expressions use, apart from ``node.data``."""
+_MAX_NEW_KEYS = 3
+"""Values that differ in more places are different settings, rather than one with parameters."""
+_DATA_VALUE = re.compile(r"[^\n{}]{1,80}")
+_WORDS = re.compile(r"""([\s"'(),=])""")
+_THREE_OCTETS = re.compile(r"(\d+\.){3}$")
+_MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}", re.IGNORECASE)
+_METHODS = ("get", "items", "keys", "values")
 
 
 def is_manifest(title: str, path: Path) -> bool:
@@ -65,21 +78,6 @@ class IncludedFiles:
         call = f"include({', '.join(arguments)})"
         last_newlines = text[len(text.rstrip("\n")) :]
         return Expression.joining(call, literal(last_newlines)) if last_newlines else Expression(call)
-
-
-NodeData = dict[str, dict[str, Any]]
-"""The ``data`` of each node, by its name."""
-NAME, _ADDRESS = "node.name", "node.address"
-_LAST_OCTET = '(node.address | string).split(".") | last'
-NODE_VARIABLES = (NAME, _ADDRESS, _LAST_OCTET)
-"""The template variables that the expressions use, apart from ``node.data``."""
-_MAX_NEW_KEYS = 3
-"""Values that differ in more places are different settings, rather than one with parameters."""
-_DATA_VALUE = re.compile(r"[^\n{}]{1,80}")
-_WORDS = re.compile(r"""([\s"'(),=])""")
-_THREE_OCTETS = re.compile(r"(\d+\.){3}$")
-_MAC = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}", re.IGNORECASE)
-_METHODS = ("get", "items", "keys", "values")
 
 
 class _NoTemplateError(Exception):

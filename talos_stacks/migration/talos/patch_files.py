@@ -26,6 +26,8 @@ from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector
 from talos_stacks.topology import Topology
 
 _TYPES = ("controlplane", "worker")
+_Rendered = tuple[NodeFacts, Documents, Documents]
+"""A node, with its generated config and the wanted one."""
 
 
 @dataclass(frozen=True)
@@ -45,7 +47,7 @@ class Join:
     replaced: Sequence[str]
 
 
-def joins_for(files: Mapping[str, Section], machines: Sequence[Machine]) -> list[Join]:
+def _joins_for(files: Mapping[str, Section], machines: Sequence[Machine]) -> list[Join]:
     """Return the joins that leave no more files than the source has. Return none if that is out of reach."""
     sources = {(patch.name, patch.text) for machine in machines for patch in machine.patches if patch.name}
     excess = len(files) - len(sources)
@@ -108,10 +110,6 @@ def _join_general(files: Mapping[str, Section]) -> Iterator[Join]:
                 targets, key=lambda other: len(str([placed.setting.value for placed in files[other].settings]))
             )
             yield Join(target, [Section(general.scope, [*files[target].settings, *general.settings])], [target, file])
-
-
-_Rendered = tuple[NodeFacts, Documents, Documents]
-"""A node, with its generated config and the wanted one."""
 
 
 @dataclass
@@ -181,7 +179,7 @@ class PatchFiles:
 
     def join(self, topology: Topology) -> None:
         """Join written files until the source has as many, unless the new merge order changes a node's config."""
-        joins = joins_for(self._sections, self.machines)
+        joins = _joins_for(self._sections, self.machines)
         if not joins:
             return
         separate = dict(self.texts)

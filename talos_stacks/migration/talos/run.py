@@ -54,8 +54,14 @@ from talos_stacks.migration.talos.writing import SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology import Topology, load
 
+_SECRETBOX_HINT = (
+    "add one to the running cluster first: generate it with `head -c 32 /dev/urandom | base64`, and apply it as"
+    " cluster.secretboxEncryptionSecret (or in the KubeEtcdEncryptionConfig) to all control plane nodes together."
+    " Keep any older key, such as cluster.aescbcEncryptionSecret, because the existing Secrets need it"
+)
 
-def with_own_patches(machines: Sequence[Machine]) -> list[Machine]:
+
+def _with_own_patches(machines: Sequence[Machine]) -> list[Machine]:
     """Leave a patch without a level only to the node that it is named after, or that alone has most of its values.
 
     Such patches are ordered by how much of them a node has, because the last one wins a tie.
@@ -86,13 +92,6 @@ def _owner(patch: SourcePatch, fits: dict[str, int], machines: Sequence[Machine]
     best = [machine for machine in machines if fits[machine.name] == max(fits.values())]
     peers = [machine for machine in machines if machine.is_control_plane == best[0].is_control_plane]
     return best[0].name if len(best) == 1 and len(peers) > 1 else None
-
-
-_SECRETBOX_HINT = (
-    "add one to the running cluster first: generate it with `head -c 32 /dev/urandom | base64`, and apply it as"
-    " cluster.secretboxEncryptionSecret (or in the KubeEtcdEncryptionConfig) to all control plane nodes together."
-    " Keep any older key, such as cluster.aescbcEncryptionSecret, because the existing Secrets need it"
-)
 
 
 def secrets_of(control_plane: Machine, *, uses_own_key: bool = True) -> ImportedSecrets:
@@ -182,7 +181,7 @@ class _Import:
         plaintext: Collection[str],
     ) -> None:
         check_machines(machines)
-        machines = with_own_patches(machines)
+        machines = _with_own_patches(machines)
         self._machines, self._project = machines, project
         self._stack = stack
         self._bundle = secrets_of(next(machine for machine in machines if machine.is_control_plane)).bundle

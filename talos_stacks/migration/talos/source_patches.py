@@ -17,9 +17,18 @@ _SEPARATOR = re.compile(r"^---", re.MULTILINE)
 _DISABLED = re.compile(r"#( *)(?:- )?[\w./$-]+:(?: +\S+)?\s*")
 """A setting that is commented out. The group is its indentation."""
 _COMMENT_LINE = re.compile(r"^[ \t]*(#[^\r\n]*)", re.MULTILINE)
+_TEMPLATE_COMMENT = re.compile(r"^[ \t]*\{\{-? */\*(.*?)\*/ *-?\}\}[ \t]*$", re.MULTILINE | re.DOTALL)
+_JINJA_COMMENT = re.compile(r"^[ \t]*\{#-?(.*?)-?#\}[ \t]*$", re.MULTILINE | re.DOTALL)
+_STEM = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}|[^.]*")
+_HEADER = ("apiVersion", "kind", "name")
+_ACTION_LINE = re.compile(r"^[ \t]*(?:\{\{.*\}\}|\{%.*%\})[ \t]*$", re.MULTILINE)
+_COMPUTED = re.compile(r"(\s#.*|^#.*)|\{\{.*?\}\}|\$\{[^}\n]*\}", re.MULTILINE)
+"""A comment, or else a template action or a variable."""
+_ANY = "__computed__"
+"""Stands for a value that the other tool computes."""
 
 
-def comments_in(text: str, roots: list[Span], document: int) -> dict[Path, Comments]:
+def _comments_in(text: str, roots: list[Span], document: int) -> dict[Path, Comments]:
     """Return the comments of each entry of a document.
 
     A comment belongs to the entry on its line, or else to the next one. If it is indented further than the next one,
@@ -94,17 +103,6 @@ def _last_entry(text: str, root: Span, position: int, column: int) -> Span | Non
     return next((span for span in reversed(entries) if _column(text, span.head) <= column), None)
 
 
-_TEMPLATE_COMMENT = re.compile(r"^[ \t]*\{\{-? */\*(.*?)\*/ *-?\}\}[ \t]*$", re.MULTILINE | re.DOTALL)
-_JINJA_COMMENT = re.compile(r"^[ \t]*\{#-?(.*?)-?#\}[ \t]*$", re.MULTILINE | re.DOTALL)
-_STEM = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}|[^.]*")
-_HEADER = ("apiVersion", "kind", "name")
-_ACTION_LINE = re.compile(r"^[ \t]*(?:\{\{.*\}\}|\{%.*%\})[ \t]*$", re.MULTILINE)
-_COMPUTED = re.compile(r"(\s#.*|^#.*)|\{\{.*?\}\}|\$\{[^}\n]*\}", re.MULTILINE)
-"""A comment, or else a template action or a variable."""
-_ANY = "__computed__"
-"""Stands for a value that the other tool computes."""
-
-
 @dataclass(frozen=True, eq=False)
 class SourcePatch:
     """A patch as its owner wrote it."""
@@ -135,7 +133,7 @@ class SourcePatch:
             return ()
         maps = [root for root in roots if root.is_collection and not root.is_list]
         return tuple(
-            SourceDocument(self, root, {} if self.is_encrypted else comments_in(text, maps, index))
+            SourceDocument(self, root, {} if self.is_encrypted else _comments_in(text, maps, index))
             for index, root in enumerate(maps)
         )
 

@@ -37,6 +37,11 @@ UNKNOWN_DISK = Blank(
 _COMPARISON = re.compile(r'disk\.(serial|wwid|uuid|bus_path|dev_path|model) == "([^"\\*]+)"')
 """A comparison with a value that has no asterisk, which would be a wildcard in the stack file."""
 _SYMLINK = re.compile(r'"([^"\\]+)" in disk\.symlinks')
+_ASSUMED_PREFIX = 24
+_RESERVED_BY_CLOUD = 2
+"""The number of addresses at each end of a subnet that a cloud may keep for itself."""
+DISK = UNKNOWN_DISK
+"""The blank for an install disk that the config does not identify."""
 
 
 def install_disk_of(machine: Machine) -> dict[str, Any] | Blank:
@@ -67,11 +72,6 @@ def _selectors(machine: Machine) -> Iterator[dict[str, Any]]:
     elif path := install.get("disk"):
         yield {"path": path}
     yield dict(machine.disk)
-
-
-_ASSUMED_PREFIX = 24
-_RESERVED_BY_CLOUD = 2
-"""The number of addresses at each end of a subnet that a cloud may keep for itself."""
 
 
 def network_of(
@@ -175,10 +175,6 @@ def _servers(config: Configuration, contract: Contract) -> dict[str, Any]:
         "nameservers": [server.get("address") for server in get(documents, "ResolverConfig", "nameservers") or ()],
         "timeServers": get(documents, "TimeSyncConfig", "ntp", "servers"),
     }
-
-
-DISK = UNKNOWN_DISK
-"""The blank for an install disk that the config does not identify."""
 
 
 def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | None = None) -> dict[str, Any]:

@@ -23,6 +23,11 @@ _TERM = (
     r"""(?:not )?node\.is_controlplane|node\.custom_links|"\w+" in node\.data|node\.name (?:not )?in \[[\w", -]+\]"""
 )
 _NODE_TERMS = rf"(?: and (?:{_TERM}|\((?:{_TERM}) or (?:{_TERM})\)))*"
+_FIRST, _LAST = 71, 79
+_FIRST_FOR_GROUP = 75
+"""A patch for some nodes of a folder follows those for all of them."""
+WITHOUT, GENERAL = "without", "general"
+_LEVEL_NAMES = frozenset(("all", "controlplane", "control-plane", "worker", "workers"))
 
 
 @dataclass(frozen=True)
@@ -75,10 +80,6 @@ def is_scope_condition(cluster: str, line: str) -> bool:
     return bool(re.fullmatch(rf'\{{% if cluster\.name == "{cluster}"{_NODE_TERMS} %\}}', line))
 
 
-_FIRST, _LAST = 71, 79
-_FIRST_FOR_GROUP = 75
-"""A patch for some nodes of a folder follows those for all of them."""
-WITHOUT, GENERAL = "without", "general"
 _TOPICS = {
     "hostname": r"machine\.network\.hostname|HostnameConfig",
     "dns": r"machine\.network\.(nameservers|\w*[sS]earchDomain|extraHost)|.*\.hostDNS|Resolver|StaticHost",
@@ -98,7 +99,6 @@ _TOPICS = {
     "manifests": r"cluster\.(inline|extra)Manifest|Kube\w+Manifest",
 }
 """The topic for the paths and kinds that start with a pattern. Any other section or kind is a topic of its own."""
-_LEVEL_NAMES = frozenset(("all", "controlplane", "control-plane", "worker", "workers"))
 
 
 @dataclass(frozen=True)

@@ -16,6 +16,21 @@ from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 
+_SWITCHES: Mapping[tuple[str, ...], tuple[str, ...]] = {
+    ("allowSchedulingOnControlPlanes",): ("allowSchedulingOnControlPlanes", "allowSchedulingOnMasters"),
+    ("network", "discovery"): ("discovery.enabled",),
+    ("network", "kubeProxy"): ("proxy.disabled",),
+}
+"""The Boolean keys of a stack file, with the fields of ``cluster`` that they come from."""
+_OPTIONAL_NETWORK_KEYS = ("interface", "gateway", "vip", "nameservers", "timeServers")
+"""The keys that a patch can replace."""
+_OWN_WORDS = ("secrets", "kind", "role", "image", "cni", "contract", "installerName")
+"""The keys whose values the import chooses, which may equal a secret by chance."""
+_NETWORK_DEFAULTS = {"dnsDomain": "cluster.local", "discovery": True}
+_SCHEMATIC_KEYS = ("extensions", "extraKernelArgs")
+_NODE_KEYS_OF_TALOS = ("name", "role", "address", "image", "customLinks")
+"""The keys that a node has whether or not the stack adopts its VM."""
+
 
 def blanks_in(cluster: Any) -> dict[str, Blank]:
     """Return the blanks in a topology, keyed by formatted path."""
@@ -29,14 +44,6 @@ def with_placeholders(value: Any) -> Any:
     if isinstance(value, list):
         return [with_placeholders(item) for item in value]
     return value.placeholder if isinstance(value, Blank) else value
-
-
-_SWITCHES: Mapping[tuple[str, ...], tuple[str, ...]] = {
-    ("allowSchedulingOnControlPlanes",): ("allowSchedulingOnControlPlanes", "allowSchedulingOnMasters"),
-    ("network", "discovery"): ("discovery.enabled",),
-    ("network", "kubeProxy"): ("proxy.disabled",),
-}
-"""The Boolean keys of a stack file, with the fields of ``cluster`` that they come from."""
 
 
 def derived_secrets(cluster: Mapping[str, Any], machines: Sequence[Machine], known: KnownSecrets) -> dict[str, str]:
@@ -102,16 +109,6 @@ def _in_node(
     if cluster.get("images", {}).get(image) or "imageFactory" in cluster:
         for installer in (machine.installer, ImageRef.parse(machine.installer).repository):
             yield known.name_of(installer), ("images", image)
-
-
-_OPTIONAL_NETWORK_KEYS = ("interface", "gateway", "vip", "nameservers", "timeServers")
-"""The keys that a patch can replace."""
-_OWN_WORDS = ("secrets", "kind", "role", "image", "cni", "contract", "installerName")
-"""The keys whose values the import chooses, which may equal a secret by chance."""
-_NETWORK_DEFAULTS = {"dnsDomain": "cluster.local", "discovery": True}
-_SCHEMATIC_KEYS = ("extensions", "extraKernelArgs")
-_NODE_KEYS_OF_TALOS = ("name", "role", "address", "image", "customLinks")
-"""The keys that a node has whether or not the stack adopts its VM."""
 
 
 def settle(cluster: dict[str, Any], known: KnownSecrets) -> list[Finding]:

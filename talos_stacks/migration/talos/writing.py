@@ -24,8 +24,21 @@ from talos_stacks.migration.yaml_writer import Expression, SecretReference, bloc
 from talos_stacks.topology.secret_names import CLUSTER_CREDENTIALS, PROGRAM_CREDENTIALS
 from talos_stacks.topology.stackfile import PARTS
 
+_CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane"
+_SCHEMATIC_LISTS = {"extensions": "officialExtensions", "extraKernelArgs": "extraKernelArgs"}
+"""The list of a schematic that each key of an image replaces."""
+_TOP_LEVEL_KEYS = ("machine", "cluster")
+_PUBLIC_KEYS = frozenset(("acceptedCAs", "publicKey"))
+"""The keys whose values are encoded like secrets, but are public."""
+_LABEL_KEYS = ("path", "mountPath", "name")
+"""The keys beside a text after which its file is named."""
+_TYPE_KEYS = (("apiVersion",), ("kind",))
+_OWN_KEYS = PROGRAM_CREDENTIALS.union(CLUSTER_CREDENTIALS, PARTS)
+"""The config keys that the product reads for another purpose."""
+_TEMPLATE_START = re.compile(r"\{(?=[{%#])")
 
-def comments_for(
+
+def _comments_for(
     values: Any, settings: Sequence[Placed], used: set[tuple[SourceDocument, Path]]
 ) -> dict[Path, Comments]:
     """Return the comments for the document ``values``, which has ``settings``. Each one is added to ``used``."""
@@ -68,7 +81,6 @@ def _narrowed(path: Path, subject: Path, setting: Path, foreign: Sequence[Path])
     return path
 
 
-_CONTROL_PLANE_TAINT = "node-role.kubernetes.io/control-plane"
 _FIELDS: dict[str, tuple[tuple[str, ...], ...]] = {
     "nameservers": ((MAIN, "machine", "network", "nameservers"), ("ResolverConfig", "nameservers")),
     "timeServers": ((MAIN, "machine", "time", "servers"), ("TimeSyncConfig", "ntp", "servers")),
@@ -90,11 +102,9 @@ _FIELDS: dict[str, tuple[tuple[str, ...], ...]] = {
     },
 }
 """The documents and paths that each stack key replaces. A key at the top of the main document is talconfig.yaml's."""
-_SCHEMATIC_LISTS = {"extensions": "officialExtensions", "extraKernelArgs": "extraKernelArgs"}
-"""The list of a schematic that each key of an image replaces."""
 
 
-def notes_on_key(key: str, patches: Iterable[SourcePatch]) -> list[str]:
+def _notes_on_key(key: str, patches: Iterable[SourcePatch]) -> list[str]:
     """Return the comments on the field that a stack key replaces, and on the parents that start with that field."""
     for document in _documents(patches):
         for title, *path in _FIELDS.get(key, ()):
@@ -104,7 +114,7 @@ def notes_on_key(key: str, patches: Iterable[SourcePatch]) -> list[str]:
     return []
 
 
-def comments_on_list(key: str, items: Sequence[str], patches: Iterable[SourcePatch]) -> dict[Path, Comments]:
+def _comments_on_list(key: str, items: Sequence[str], patches: Iterable[SourcePatch]) -> dict[Path, Comments]:
     """Return the comments on a list of an image, at the empty path, and on each of its items, at its index."""
     found: dict[Path, Comments] = {}
     for document in _documents(patches) if key in _SCHEMATIC_LISTS else ():
@@ -129,17 +139,6 @@ def _notes(document: SourceDocument, field: Span) -> Iterator[str]:
             lines = (*comments.above, comments.beside, *comments.below)
             is_inside = path[: len(field.path)] == field.path and path != field.path
             yield from (line for line in lines if line and (is_inside or not is_disabled_setting(line)))
-
-
-_TOP_LEVEL_KEYS = ("machine", "cluster")
-_PUBLIC_KEYS = frozenset(("acceptedCAs", "publicKey"))
-"""The keys whose values are encoded like secrets, but are public."""
-_LABEL_KEYS = ("path", "mountPath", "name")
-"""The keys beside a text after which its file is named."""
-_TYPE_KEYS = (("apiVersion",), ("kind",))
-_OWN_KEYS = PROGRAM_CREDENTIALS.union(CLUSTER_CREDENTIALS, PARTS)
-"""The config keys that the product reads for another purpose."""
-_TEMPLATE_START = re.compile(r"\{(?=[{%#])")
 
 
 class SecretCollector:
@@ -274,7 +273,7 @@ class PatchWriter:
     def _document(self, title: str, values: Any, settings: Sequence[Placed]) -> Iterator[str]:
         if first := next((placed.source for placed in settings if placed.source), None):
             values = first.in_order(values)
-        found = comments_for(values, settings, self._used)
+        found = _comments_for(values, settings, self._used)
         comments = {path: _escaped(self._secrets.public(own)) for path, own in found.items()}
         return block(_with_comments((), values, self._secrets.extract(title, (), values), comments))
 
@@ -304,14 +303,14 @@ def stack_file(
     collector = secrets or SecretCollector()
 
     def annotated(key: str, value: Any) -> Any:
-        lines = collector.public_comments(notes_on_key(key, sources))
+        lines = collector.public_comments(_notes_on_key(key, sources))
         return Annotated(value, Comments(tuple(lines))) if lines else value
 
     def annotated_image(image: Mapping[str, Any]) -> Any:
         comments = {
             (key, *path): collector.public(own)
             for key, value in image.items()
-            for path, own in comments_on_list(key, value, sources).items()
+            for path, own in _comments_on_list(key, value, sources).items()
         }
         return annotate(image, comments)
 

@@ -20,6 +20,22 @@ from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.links import vlan_name
 
+_API_PORT = str(KUBERNETES_API_PORT)
+_KUBEPRISM_PORT = "7445"
+_HOST = "KUBERNETES_SERVICE_HOST"
+_PORT = "KUBERNETES_SERVICE_PORT"
+_LOOPBACK = r"(?<![\w.-])(localhost|127(?:\.\d+){3}|\[::1\])"
+_API_ADDRESS = re.compile(rf"{_LOOPBACK}:({_API_PORT})\b")
+_URL_VALUE = rf"[\"']?\s*[:=]\s*[\"']?https://{_LOOPBACK}:(\d+)"
+_API_SETTING = re.compile(rf"(?:\bmaster|apiserver){_URL_VALUE}")
+"""A flag or key whose name says that it is the API, at any port."""
+_SERVER = re.compile(rf"\bserver{_URL_VALUE}")
+"""The API only in a kubeconfig. Other programs use the same word for their own servers."""
+_KUBECONFIG_CLUSTER = re.compile(r"\bcluster[\"']?\s*:")
+_USUAL_CONFIG_MAPS = ("kube-proxy", "kubernetes-services-endpoint")
+"""Where kube-proxy and Calico have the address."""
+_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+
 
 def check_kube_vip_addresses(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find an address that would have no owner after the migration, or two, or that a node would take for its own."""
@@ -102,23 +118,6 @@ def _daemon_set_hint(instance: KubeVip) -> str:
     if instance.api_address:
         hint += "; leave network.vip out of the stack file"
     return hint
-
-
-_API_PORT = str(KUBERNETES_API_PORT)
-_KUBEPRISM_PORT = "7445"
-_HOST = "KUBERNETES_SERVICE_HOST"
-_PORT = "KUBERNETES_SERVICE_PORT"
-_LOOPBACK = r"(?<![\w.-])(localhost|127(?:\.\d+){3}|\[::1\])"
-_API_ADDRESS = re.compile(rf"{_LOOPBACK}:({_API_PORT})\b")
-_URL_VALUE = rf"[\"']?\s*[:=]\s*[\"']?https://{_LOOPBACK}:(\d+)"
-_API_SETTING = re.compile(rf"(?:\bmaster|apiserver){_URL_VALUE}")
-"""A flag or key whose name says that it is the API, at any port."""
-_SERVER = re.compile(rf"\bserver{_URL_VALUE}")
-"""The API only in a kubeconfig. Other programs use the same word for their own servers."""
-_KUBECONFIG_CLUSTER = re.compile(r"\bcluster[\"']?\s*:")
-_USUAL_CONFIG_MAPS = ("kube-proxy", "kubernetes-services-endpoint")
-"""Where kube-proxy and Calico have the address."""
-_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 
 def check_loopback_addresses(cluster: PreflightCluster) -> Iterator[Finding]:

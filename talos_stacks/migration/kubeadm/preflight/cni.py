@@ -20,6 +20,11 @@ _CGROUPS = "mount-cgroup"
 _FORBIDDEN = ("SYS_MODULE", "SYS_BOOT")
 """Capabilities that Talos denies to all containers."""
 _UPGRADE_HINT = "upgrade Cilium with the Helm values that --out generates"
+_AGENT = "calico-node"
+_PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
+_GROUP_HINT = "list a security group that admits this in platform.securityGroups, such as that of the old workers"
+_FIREWALL_HINT = "open it in firewall.workloads"
+_SYSTEM = "kube-system"
 
 
 def agents(cluster: PreflightCluster, name: str = AGENT) -> Iterator[Workload]:
@@ -125,9 +130,6 @@ def _variables(container: Mapping[str, Any]) -> dict[str, str]:
     return {str(entry.get("name")): str(entry.get("value", "")) for entry in container.get("env") or ()}
 
 
-_AGENT = "calico-node"
-
-
 def check_ports(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find Calico agents whose traffic the stack's firewall or security groups would drop."""
     is_blocked = cluster.plan.opens_only_cilium_ports
@@ -135,12 +137,6 @@ def check_ports(cluster: PreflightCluster) -> Iterator[Finding]:
         message = "uses BGP, IPIP or VXLAN, but a stack's firewall and security groups open only Cilium's ports"
         hint = "set network.cniPorts in the stack file to Calico's ports: { tcp: [179, 5473], udp: [4789], ipip: true }"
         yield (blocker if is_blocked else warning)(location_of(agent.source), message, hint, name_of(agent.source))
-
-
-_PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
-_GROUP_HINT = "list a security group that admits this in platform.securityGroups, such as that of the old workers"
-_FIREWALL_HINT = "open it in firewall.workloads"
-_SYSTEM = "kube-system"
 
 
 @dataclass(frozen=True)

@@ -35,6 +35,15 @@ _KEYS_HINT = (
     " report names, then waive this"
 )
 _PROVIDE_HINT = "pass /etc/kubernetes/pki/apiserver.crt from each of these nodes"
+_PORT = "2379"
+_LAST_WITH_V2 = Contract(3, 5)
+_UPGRADE_HINT = (
+    "upgrade one member at a time to the latest patch release, by changing its image in"
+    " /etc/kubernetes/manifests/etcd.yaml and etcd.local.imageTag"
+)
+_MANIFESTS_HINT = "pass /etc/kubernetes/manifests from each control plane node, or --kubeconfig"
+_CLEAN = "No custom content found"
+_CUSTOM = "custom content"
 
 
 @dataclass(frozen=True)
@@ -117,17 +126,6 @@ def check_encryption_keys(cluster: PreflightCluster) -> Iterator[Finding]:
                 yield replace(finding, hint=_KEYS_HINT, severity=Severity.UNKNOWN)
             else:
                 yield replace(finding, severity=Severity.UNKNOWN)
-
-
-_PORT = "2379"
-_LAST_WITH_V2 = Contract(3, 5)
-_UPGRADE_HINT = (
-    "upgrade one member at a time to the latest patch release, by changing its image in"
-    " /etc/kubernetes/manifests/etcd.yaml and etcd.local.imageTag"
-)
-_MANIFESTS_HINT = "pass /etc/kubernetes/manifests from each control plane node, or --kubeconfig"
-_CLEAN = "No custom content found"
-_CUSTOM = "custom content"
 
 
 def check_stacked(cluster: PreflightCluster) -> Iterator[Finding]:

@@ -18,6 +18,16 @@ _OUTBOUND_PORTS = ("2379", "2380", "10250")
 _NOT_BLOCKED = ("open", "refused")
 """Nothing listens there yet, so a refused connection also shows that no firewall blocks the port."""
 _CLUSTER_API = "cluster.x-k8s.io/"
+TYPE = "bootstrap.kubernetes.io/token"
+GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
+"""The groups that kubeadm and Talos allow to join. A token needs both, as Talos never updates an existing Secret."""
+_USAGE = "usage-bootstrap-authentication"
+_SOON = timedelta(days=1)
+_HINT = "generate a Secret for the stack's token with --out and --token, then apply it"
+_NO_STACK_HINT = (
+    "waive this here if you have not imported the secrets yet, because that step creates the token and the update"
+    f" checks it; otherwise {_HINT}"
+)
 
 
 def check_nodes(cluster: PreflightCluster) -> Iterator[Finding]:
@@ -126,18 +136,6 @@ def check_cluster_api(cluster: PreflightCluster) -> Iterator[Finding]:
             )
             yield blocker(location_of(node, "annotations"), message, hint)
             return
-
-
-TYPE = "bootstrap.kubernetes.io/token"
-GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
-"""The groups that kubeadm and Talos allow to join. A token needs both, as Talos never updates an existing Secret."""
-_USAGE = "usage-bootstrap-authentication"
-_SOON = timedelta(days=1)
-_HINT = "generate a Secret for the stack's token with --out and --token, then apply it"
-_NO_STACK_HINT = (
-    "waive this here if you have not imported the secrets yet, because that step creates the token and the update"
-    f" checks it; otherwise {_HINT}"
-)
 
 
 def check_tokens(cluster: PreflightCluster) -> Iterator[Finding]:

@@ -21,6 +21,33 @@ from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
 _HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
 _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
+_AVAILABLE = (
+    *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni"),  # noqa: S108 - not opened
+    *("/lib/modules", "/usr/lib/modules", "/etc/ssl", "/etc/pki", "/etc/ca-certificates", "/usr/share/ca-certificates"),
+    *("/usr/local/share/ca-certificates", "/etc/os-release", "/etc/hosts", "/etc/resolv.conf", "/etc/machine-id"),
+    *("/etc/kubernetes/manifests", "/etc/kubernetes/kubelet.yaml", "/etc/kubernetes/kubeconfig-kubelet"),
+    *("/etc/kubernetes/bootstrap-kubeconfig", "/etc/kubernetes/pki/ca.crt"),
+)
+"""Paths that exist on Talos or that a pod can create. The source is Talos's Dockerfile and its constants."""
+_FOLDERS = ("/", "/boot", "/etc")
+"""Folders that Talos has, although with other content. Longhorn's manager mounts them to look for files."""
+_PLUGINS = "/usr/libexec/kubernetes"
+"""A path that exists up to Talos 1.13."""
+_MISSING = (
+    *("/etc/ssl/etcd", "/var/lib/docker", "/run/docker.sock", "/run/docker", "/run/dockershim.sock", "/run/crio"),
+    *("/run/systemd", "/run/dbus", "/run/log/journal", "/var/log/journal", "/var/log/syslog"),
+)
+"""Paths under those directories that exist on a kubeadm machine but not on Talos."""
+_KUBERNETES = "/etc/kubernetes"
+"""Talos has this folder, but none of the files that a workload reads from it on a kubeadm machine."""
+_WITHOUT_DATA = (
+    *("/dev", "/proc", "/run", "/sys", "/tmp", "/etc", "/lib", "/usr", "/boot", "/opt/cni"),  # noqa: S108 - not opened
+    *("/var/log", "/var/lock", "/var/tmp", "/var/lib/kubelet", "/var/lib/containerd"),  # noqa: S108 - not opened
+)
+"""Paths that belong to the machine. What a workload writes there is not expected to outlive it."""
+_DATA_HINT = "move it to shared storage, or waive this if the application can recreate it"
+_CINDER = "cinder.csi.openstack.org"
+_NAMING_HINT = "name each Talos node after its server, without a domain such as .novalocal"
 
 
 def check_probes(cluster: PreflightCluster) -> Iterator[Finding]:
@@ -120,33 +147,6 @@ def _selects(budget: Object, workload: Workload) -> bool:
     return bool(selector) and namespaces[0] == namespaces[1] and selector.items() <= workload.labels.items()
 
 
-_AVAILABLE = (
-    *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni"),  # noqa: S108 - not opened
-    *("/lib/modules", "/usr/lib/modules", "/etc/ssl", "/etc/pki", "/etc/ca-certificates", "/usr/share/ca-certificates"),
-    *("/usr/local/share/ca-certificates", "/etc/os-release", "/etc/hosts", "/etc/resolv.conf", "/etc/machine-id"),
-    *("/etc/kubernetes/manifests", "/etc/kubernetes/kubelet.yaml", "/etc/kubernetes/kubeconfig-kubelet"),
-    *("/etc/kubernetes/bootstrap-kubeconfig", "/etc/kubernetes/pki/ca.crt"),
-)
-"""Paths that exist on Talos or that a pod can create. The source is Talos's Dockerfile and its constants."""
-_FOLDERS = ("/", "/boot", "/etc")
-"""Folders that Talos has, although with other content. Longhorn's manager mounts them to look for files."""
-_PLUGINS = "/usr/libexec/kubernetes"
-"""A path that exists up to Talos 1.13."""
-_MISSING = (
-    *("/etc/ssl/etcd", "/var/lib/docker", "/run/docker.sock", "/run/docker", "/run/dockershim.sock", "/run/crio"),
-    *("/run/systemd", "/run/dbus", "/run/log/journal", "/var/log/journal", "/var/log/syslog"),
-)
-"""Paths under those directories that exist on a kubeadm machine but not on Talos."""
-_KUBERNETES = "/etc/kubernetes"
-"""Talos has this folder, but none of the files that a workload reads from it on a kubeadm machine."""
-_WITHOUT_DATA = (
-    *("/dev", "/proc", "/run", "/sys", "/tmp", "/etc", "/lib", "/usr", "/boot", "/opt/cni"),  # noqa: S108 - not opened
-    *("/var/log", "/var/lock", "/var/tmp", "/var/lib/kubelet", "/var/lib/containerd"),  # noqa: S108 - not opened
-)
-"""Paths that belong to the machine. What a workload writes there is not expected to outlive it."""
-_DATA_HINT = "move it to shared storage, or waive this if the application can recreate it"
-
-
 def check_host_paths(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find workloads that mount a host path that does not exist on Talos."""
     if not cluster.has_kind("DaemonSet"):
@@ -220,10 +220,6 @@ def _exists_on_talos(path: str, available: tuple[str, ...]) -> bool:
 
 def _canonical(path: str) -> str:
     return re.sub(r"^/var/run(?=/|$)", "/run", posixpath.normpath(path))
-
-
-_CINDER = "cinder.csi.openstack.org"
-_NAMING_HINT = "name each Talos node after its server, without a domain such as .novalocal"
 
 
 def check_provider(cluster: PreflightCluster) -> Iterator[Finding]:
