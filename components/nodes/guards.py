@@ -1,13 +1,4 @@
-"""Stop a replacement or deletion that the user has not asked for, and a change that the platform would reject.
-
-The resources of a machine are deleted first only if the user asks for that node. Any other replacement would create
-first, and so starts with a ``before_create`` hook, which stops it while the node is still untouched.
-
-Let only the user replace a running machine: by the stack file, or with ``pulumi up --replace`` (ADR 61).
-
-A program has no hook before a deletion (ADR 61). So a replacement is made to create first, where a hook stops it. And
-Pulumi deletes what the program has not registered only if the program succeeds.
-"""
+"""Stop a replacement or deletion that the user has not asked for (ADR 61), or a change that the platform rejects."""
 
 import asyncio
 import shlex
@@ -31,7 +22,11 @@ _MANUAL = "docs/reference/errors.md#a-provider-wants-to-replace-a-machine"
 
 
 class ReplacementGuard:
-    """Guards the machines of the nodes that are in the cluster, and the resources whose IDs are among their inputs."""
+    """Guards the machines of the nodes that are in the cluster, and the resources whose IDs are among their inputs.
+
+    The resources of a machine are deleted first only if the user asks for that node. Any other replacement would create
+    first, and so starts with a ``before_create`` hook, which stops it while the node is still untouched.
+    """
 
     def __init__(self, state: Sequence[Resource], replaced_by_stack_file: Collection[str]) -> None:
         """``replaced_by_stack_file`` names the nodes whose machines the stack file asks to replace."""
@@ -170,7 +165,11 @@ def _differing_inputs(resource: StateResource, inputs: Mapping[str, Any], ignore
 
 
 class ErasureGuard:
-    """Guards the VMs and volumes in the state that the user has not agreed to lose."""
+    """Guards the VMs and volumes in the state that the user has not agreed to lose.
+
+    A program has no hook before a deletion (ADR 61). So a replacement is made to create first, where a hook stops it.
+    And Pulumi deletes what the program has not registered only if the program succeeds.
+    """
 
     def __init__(self, state: Sequence[Resource], guarded: Sequence[StateResource] = ()) -> None:
         """``guarded`` has the resources of ``GuardedData``. No confirmation of a plan lets an update delete those."""

@@ -15,17 +15,20 @@ EXCLUDED = {
 """The modules and folders that have no guard to break, each with the reason."""
 
 KINDS = {
-    "credentials": r"provider_credentials/|new_credential|state/guards",
+    "credentials": r"provider_credentials/|platforms/.*/access|new_credential|state/guards",
     "drains": r"drain|outage|reboot|kubernetes_node|machine_change|transforms/|talos_upgrade/run|kept_link",
-    "erasures": r"eras|delet|destroy|wipe|confirm|last_replicas|invocation|stack_update|commands/(replace|reset)",
+    "erasures": (
+        r"eras|nodes/guards|delet|destroy|wipe|confirm|last_replicas"
+        r"|invocation|stack_update|commands/(replace|reset)"
+    ),
     "flags": r"flags|update/checks|invocation|replace_targets|engine/selection",
-    "identity": r"identity|roster|trust|talos/guard|leaving_vms|up/preparation",
+    "identity": r"identity|roster|trust|talos/guard|proxmox/guests|up/preparation",
     "kubeadm": r"kubeadm|rollout/migration|inputs/pki|running_cluster",
     "locks": r"[/_]lock|recovery/recover",
     "plans": r"saved_plan|state/guards|confirmed_inputs|approval/|fingerprint",
-    "ports": r"engine/ports/|gateway_ports|node_ports",
+    "ports": r"engine/ports/|platforms/.*gateway|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
-    "resuming": r"(begun|failed|unfinished)_update|interrupted|leftover|replacements|bootstrap\.|effect_gate|/steps",
+    "resuming": r"(begun|failed|unfinished)_update|interrupted|leftover|nodes/guards|bootstrap\.|effect_gate|/steps",
     "secrets": r"secret|mask|redaction|machine_config|start_guards|deployed/update",
     "snapshots": r"snapshot|etcd_backup|etcd/restore",
     "time-limit": r"time_limit|deadline|changes/operations",

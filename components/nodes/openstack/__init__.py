@@ -1,7 +1,4 @@
-"""OpenStack servers that boot the Image Factory's openstack image (ADR 42).
-
-Check that each server of an import is the one that its node runs on (ADR 76).
-"""
+"""OpenStack servers that boot the Image Factory's openstack image (ADR 42)."""
 
 from typing import ClassVar
 
@@ -16,7 +13,10 @@ from .provider import cloud, environment, lifecycle_secrets, read_security_group
 
 
 async def identify(_: object, reports: MachineReports) -> None:
-    """Raise ``pulumi.RunError`` for a wrong server. Nova puts its ID into meta_data.json (api/metadata/base.py)."""
+    """Raise ``pulumi.RunError`` if a server of an import is not the one that its node runs on (ADR 76).
+
+    Nova puts its ID into meta_data.json (api/metadata/base.py).
+    """
     await reports.require_servers({node.name: server_of(node).adopt or "" for node in reports.importing})
 
 

@@ -1,8 +1,4 @@
-"""What the stack file changes in the deployed VMs, and the rules for those changes.
-
-Proxmox VE moves the device while the VM runs, and takes its link down meanwhile (``vmconfig_update_net`` in
-qemu-server). Unlike a change of the machine config, nothing reverts one that cuts the node off.
-"""
+"""What the stack file changes in the deployed VMs, and the rules for those changes."""
 
 from collections.abc import Iterator, Sequence
 from typing import get_args
@@ -97,7 +93,11 @@ def _check_controllers(topology: Topology, state: Sequence[Resource]) -> Iterato
 
 
 def rewires(update: pulumi.ResourceHookArgs) -> bool:
-    """Return whether an update attaches an existing network device to another bridge or VLAN."""
+    """Return whether an update attaches an existing network device to another bridge or VLAN.
+
+    Proxmox VE moves the device while the VM runs, and takes its link down meanwhile (``vmconfig_update_net`` in
+    qemu-server). Unlike a change of the machine config, nothing reverts one that cuts the node off.
+    """
     old, new = ((values or {}).get("networkDevices") or () for values in (update.old_outputs, update.new_inputs))
     return any(
         (before.get(key) or None) != (after.get(key) or None)

@@ -18,7 +18,7 @@ from .platform import Platform
 from .provider import vm_of
 
 
-def volume_order(node: ProxmoxNode, deployed: DeployedVm | None) -> list[str]:
+def _volume_order(node: ProxmoxNode, deployed: DeployedVm | None) -> list[str]:
     """Return the volume names in the order of the state. New volumes follow by slot."""
     names = {interface_of(disk): name for name, disk in sorted(node.extra_disks.items(), key=lambda item: item[1].slot)}
     interfaces = [disk.get("interface") for disk in _data_disks(deployed)]
@@ -45,7 +45,7 @@ def _check_volumes(node: ProxmoxNode, deployed: DeployedVm, location: Path) -> I
     interfaces = {serial: interface for interface, serial in serials.items()}
     wanted = {interface_of(volume) for volume in node.extra_disks.values()}
     removed = ", ".join(serial or interface for interface, serial in serials.items() if interface not in wanted)
-    for position, name in enumerate(volume_order(node, deployed)):
+    for position, name in enumerate(_volume_order(node, deployed)):
         volume, serial, path = node.extra_disks[name], serial_of(name), (*location, *key_of(name))
         interface = interface_of(volume)
         if interfaces.get(serial, interface) != interface:
@@ -117,7 +117,7 @@ def data_disks(
     node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None = None
 ) -> list[proxmoxve.VmLegacyDiskArgs]:
     """Return the data disks, with those of the ``deployed`` VM in their positions."""
-    volumes = {name: node.extra_disks[name] for name in volume_order(node, deployed)}
+    volumes = {name: node.extra_disks[name] for name in _volume_order(node, deployed)}
     return [
         proxmoxve.VmLegacyDiskArgs(
             interface=interface_of(disk),

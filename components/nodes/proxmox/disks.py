@@ -1,9 +1,7 @@
 """The disks of a VM that the stack changes without the provider: their tags, their changes and their return.
 
-The provider's list of disks then lacks those that were added later, and may have some that the stack does not own.
-
-Proxmox VE keeps a detached disk as ``unusedN``, without its slot and its serial number. So ``Platform`` stores which
-volume each disk belonged to when an update detaches it.
+Tags record which of a VM's disks the stack owns, once the provider no longer changes them. The provider's list of
+disks then lacks those that were added later, and may have some that the stack does not own.
 """
 
 import hashlib
@@ -174,7 +172,11 @@ def _refusal(message: str) -> ProxmoxError:
 
 
 class DetachedDisks:
-    """The owners of the VMs' unused disks."""
+    """The owners of the VMs' unused disks.
+
+    Proxmox VE keeps a detached disk as ``unusedN``, without its slot and its serial number. So ``Platform`` stores
+    which volume each disk belonged to when an update detaches it.
+    """
 
     def __init__(self, state: Sequence[Resource], nodes: Collection[str]) -> None:
         """``nodes`` names those that keep their VMs."""

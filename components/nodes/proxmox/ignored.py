@@ -1,12 +1,4 @@
-"""What a VM keeps although a new one would differ: ignored inputs, its small drives, raw PCI devices and its UUID.
-
-That stops the VM, so they move only with the system disk. The provider moves one drive after the other. After an
-interruption, the VM alone looks like one whose owner has put them apart, so ``Platform`` stores the moves that begin.
-
-The provider writes all SMBIOS fields at once, and generates a UUID unless it gets one (``vmGetSMBIOS``). The state has
-the UUID only if the VM has another field. Talos derives the disk key ``nodeID`` from the UUID, and a KMS and the CSI
-driver identify the node by it.
-"""
+"""What a VM keeps although a new one would differ: ignored inputs, its small drives, raw PCI devices and its UUID."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -135,7 +127,12 @@ def _small_disks(
 
 
 def find_drive_moves(topology: Topology, vms: Mapping[str, DeployedVm], state: Sequence[Resource]) -> list[str]:
-    """Return the nodes whose system disk must move, or whose drives an unfinished move has left apart."""
+    """Return the nodes whose system disk must move, or whose drives an unfinished move has left apart.
+
+    Moving the EFI disk or the cloud-init drive stops the VM, so they move only with the system disk. The provider moves
+    one drive after the other. After an interruption, the VM alone looks like one whose owner has put them apart, so
+    ``Platform`` stores the moves that begin.
+    """
     settings = settings_of(topology)
     begun = StateIndex(state).outputs(tokens.PROXMOX_PLATFORM).get(DRIVE_MOVES) or ()
     drives = ["efiDisk"] if settings.dhcp else ["efiDisk", "initialization"]
@@ -160,13 +157,13 @@ async def find_raw_pci(topology: Topology, vms: Mapping[str, DeployedVm], querie
         if vm := vms.get(node.name):
             is_mapped = [bool(device.get("mapping")) for device in vm.devices("hostpcis")]
         else:
-            is_mapped = await _query(node, queries) if node.adopt else []
+            is_mapped = await _query_raw_pci(node, queries) if node.adopt else []
         if is_mapped and not any(is_mapped):
             names.add(node.name)
     return names
 
 
-async def _query(node: ProxmoxNode, queries: Queries) -> list[bool]:
+async def _query_raw_pci(node: ProxmoxNode, queries: Queries) -> list[bool]:
     """Return whether each PCI device of a VM to import has a mapping."""
     vm = (await queries.observations.first(node.vm_id)).vm
     config = vm.next_config if vm else {}
@@ -183,7 +180,12 @@ class Smbios:
 
 
 async def find_smbios(topology: Topology, vms: Mapping[str, DeployedVm], queries: Queries) -> dict[str, Smbios]:
-    """Return the settings by node name. Raises ``pulumi.RunError`` if a VM that is to change has an unknown UUID."""
+    """Return the settings by node name. Raises ``pulumi.RunError`` if a VM that is to change has an unknown UUID.
+
+    The provider writes all SMBIOS fields at once, and generates a UUID unless it gets one (``vmGetSMBIOS``). The state
+    has the UUID only if the VM has another field. Talos derives the disk key ``nodeID`` from the UUID, and a KMS and
+    the CSI driver identify the node by it.
+    """
     found = {}
     for node in map(vm_of, topology.nodes):
         has_serial, vm = settings_of(topology).has_smbios_serial(node), vms.get(node.name)

@@ -1,6 +1,7 @@
 """What one update does to a VM, and why Proxmox VE would reject it or a deletion, or lose a disk.
 
-Each reason continues a sentence that starts with the node's name, and ends with the fix.
+The checks before an update and the check after it compare the same ``VmChange`` with the VM. Each reason continues a
+sentence that starts with the node's name, and ends with the fix.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

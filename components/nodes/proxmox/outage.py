@@ -38,7 +38,7 @@ _NO_QUORUM_HINT = f"bring a host back, or make sure that the others are off and 
 
 
 @dataclass(frozen=True)
-class Votes:
+class _Votes:
     """The etcd members, by node name. The default stands for an outage that affects none."""
 
     lost: Sequence[str] = ()
@@ -47,7 +47,7 @@ class Votes:
     has_quorum: bool = True
 
 
-async def count_votes(deployed: DeployedState, offline: Collection[str]) -> Votes:
+async def _count_votes(deployed: DeployedState, offline: Collection[str]) -> _Votes:
     """Return the votes while the ``offline`` nodes are down.
 
     The state decides only if etcd does not answer, because a restore removes members that the state still has.
@@ -55,21 +55,21 @@ async def count_votes(deployed: DeployedState, offline: Collection[str]) -> Vote
     joined = deployed.memberships - deployed.replaced_nodes
     control_planes = {name for name in joined if deployed.role_of(name) == "controlplane"}
     if control_planes.isdisjoint(offline):
-        return Votes()
+        return _Votes()
     voters = {*control_planes, *deployed.remaining_kubeadm_control_planes}
     can_serve = deployed.is_bootstrapped
     if deployed.talos_cas and not deployed.remaining_kubeadm_control_planes and not control_planes.issubset(offline):
-        cluster = await _query(deployed, sorted(control_planes))
+        cluster = await _query_votes(deployed, sorted(control_planes))
         if cluster.has_quorum is not None:
             can_serve = cluster.has_quorum
         if cluster.members:
             voters = {member.name for member in cluster.voters}
     remaining = sorted(voters.difference(offline))
     has_quorum = can_serve and len(remaining) >= majority(len(voters))
-    return Votes(sorted(voters.intersection(offline)), remaining, has_quorum)
+    return _Votes(sorted(voters.intersection(offline)), remaining, has_quorum)
 
 
-async def _query(deployed: DeployedState, names: Sequence[str]) -> EtcdCluster:
+async def _query_votes(deployed: DeployedState, names: Sequence[str]) -> EtcdCluster:
     control_planes = [NodeRef(name, deployed.locations[name]) for name in names]
     async with NODE_PROBE.client_pool(admin_candidates(deployed)[0]) as client_pool:
         return EtcdCluster.of(await etcd.views(client_pool, control_planes))
@@ -105,7 +105,7 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
         return unknown, [] if args.deletes_all else list(_unchecked_replacements(args, error))
     if args.deletes_all:
         return site.outage(earlier, {}), []
-    votes = await count_votes(args.deployed, site.offline_nodes)
+    votes = await _count_votes(args.deployed, site.offline_nodes)
     errors = [*site.placement_errors(), *site.giving_up_errors(votes), *site.first_update_errors(votes)]
     for line in () if errors else site.describe_holds(votes):
         pulumi.log.warn(line)
@@ -234,13 +234,13 @@ class _Site:
                 f" and run {commands} on their hosts, and then `pveum pool delete {pool}`"
             )
 
-    def describe_holds(self, votes: Votes) -> Iterator[str]:
+    def describe_holds(self, votes: _Votes) -> Iterator[str]:
         """Yield a warning for each node that is held because of its host."""
         for name, host in self._kept.items():
             if not self._nodes[name].hold:
                 yield f"{name} is held, because its host {host} is offline; {self._advice(name, votes)}"
 
-    def first_update_errors(self, votes: Votes) -> Iterator[Finding]:
+    def first_update_errors(self, votes: _Votes) -> Iterator[Finding]:
         """Yield an error for each node on an offline host while the cluster is being created. None can be held yet."""
         if self._args.deployed.is_bootstrapped:
             return
@@ -249,7 +249,7 @@ class _Site:
             hint = self._advice(name, votes)
             yield Finding.at(self._args.topology.place_of(self._nodes[name]), name, problem, hint)
 
-    def giving_up_errors(self, votes: Votes) -> Iterator[Finding]:
+    def giving_up_errors(self, votes: _Votes) -> Iterator[Finding]:
         """Yield an error for each VM that the stack file asks to give up, although that cannot work."""
         for name, host in self._given_up.items():
             message = f"VM {self._vms[name].vm_id} of {name} on {host} cannot be given up"
@@ -262,7 +262,7 @@ class _Site:
                 message = f"{message}, because etcd takes no new member while another is down"
                 yield Finding(Location(path=("nodes",)), message, f"also rebuild or retire {join_names(others)}")
 
-    def rebuild_obstacles(self, votes: Votes) -> dict[str, str]:
+    def rebuild_obstacles(self, votes: _Votes) -> dict[str, str]:
         """Return why each node that stays on an offline host cannot be rebuilt, and what helps instead."""
         obstacles = {}
         for name in self._kept:
@@ -271,7 +271,7 @@ class _Site:
                 obstacles[name] = f"{name} cannot be rebuilt, because {problem}; {hint}"
         return obstacles
 
-    def _advice(self, name: str, votes: Votes) -> str:
+    def _advice(self, name: str, votes: _Votes) -> str:
         """Return the ways on for a node that stays on an offline host. They have a rebuild only if it is accepted."""
         if obstacle := self.rebuild_obstacles(votes).get(name):
             return obstacle
@@ -280,7 +280,7 @@ class _Site:
             keys += f", in the update that rebuilds or retires {join_names(others)}"
         return f"wait for {self._kept[name]}, or give up the VM and its data, and rebuild the node: {keys} ({MANUAL})"
 
-    def _obstacle(self, name: str, votes: Votes) -> tuple[str, str] | None:
+    def _obstacle(self, name: str, votes: _Votes) -> tuple[str, str] | None:
         """Return why a VM on an offline host cannot be given up, and the fix. Both advice and acceptance use this."""
         deployed, vm_id = self._args.deployed, self._vms[name].vm_id
         if self.guests[vm_id].get("hastate") not in (None, "ignored", "disabled"):
@@ -301,7 +301,7 @@ class _Site:
         hint = f"{wait}, or first restore etcd from a snapshot ({_ETCD_MANUAL}#restore-after-quorum-loss)"
         return "etcd has lost quorum", hint
 
-    def _blocking_members(self, name: str, votes: Votes) -> list[str]:
+    def _blocking_members(self, name: str, votes: _Votes) -> list[str]:
         """Return the dead members that stay, and so keep a control plane from joining."""
         if not self._nodes[name].is_controlplane:
             return []

@@ -1,7 +1,4 @@
-"""Scaleway Instances in a private network that boot a disk image from the Image Factory (ADR 46).
-
-Check that each Instance of an import is the one that its node runs on (ADR 76).
-"""
+"""Scaleway Instances in a private network that boot a disk image from the Image Factory (ADR 46)."""
 
 from typing import ClassVar
 
@@ -17,7 +14,10 @@ from .provider import environment, instance_of, lifecycle_secrets
 
 
 async def identify(_: object, reports: MachineReports) -> None:
-    """Raise ``pulumi.RunError`` for a wrong Instance. Its metadata has its ID, which Scaleway's CSI driver uses too."""
+    """Raise ``pulumi.RunError`` if an Instance of an import is not the one that its node runs on (ADR 76).
+
+    Its metadata has its ID, which Scaleway's CSI driver uses too.
+    """
     adopted = {node.name: instance_of(node).adopt for node in reports.importing}
     await reports.require_servers({name: adopt.id for name, adopt in adopted.items() if adopt})
 

@@ -1,8 +1,4 @@
-"""The cluster's Scaleway resources in the Pulumi state, and the slot of each attached volume.
-
-The provider has one list for all of an Instance's volumes, and a position in it is a slot. When the list or the root
-volume changes, the provider sends the whole list, and Scaleway detaches every volume that is not in it.
-"""
+"""The cluster's Scaleway resources in the Pulumi state, and the slot of each attached volume."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -100,7 +96,11 @@ class Attachments:
 
 
 def plan_attachments(topology: Topology, node: ScalewayNode, deployed: Deployed) -> Attachments:
-    """Compare a node's volumes with those of its Instance in the state."""
+    """Compare a node's volumes with those of its Instance in the state.
+
+    The provider has one list for all of an Instance's volumes, and a position in it is a slot. When the list or the
+    root volume changes, the provider sends the whole list, and Scaleway detaches every volume that is not in it.
+    """
     names, attached = [name for name, _, _ in volume_entries(node)], deployed.attached(node.name)
     if node.name not in deployed.servers:
         return Attachments(names, is_sent=False, is_left_alone=node.adopt is not None)

@@ -1,7 +1,4 @@
-"""The nodes' private network, its public gateway with the port forwards, and the API's load balancer.
-
-Permanent port forwards (PAT rules) from the public gateway to the nodes (ADR 47).
-"""
+"""The private network, its public gateway with the permanent port forwards (ADR 47), and the API's load balancer."""
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,4 @@
-"""One Scaleway Instance with its private NIC, address, volumes and user data.
-
-The user data of an Instance, which Talos reads whenever it boots without a machine config (ADR 77).
-"""
+"""One Scaleway Instance with its private NIC, address, volumes and user data."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -48,7 +45,10 @@ the protection of a running Instance, and detach its public addresses."""
 
 @dataclass(frozen=True)
 class UserData:
-    """The user data for a new Instance, and whether an existing Instance gets it too."""
+    """The user data for a new Instance, and whether an existing Instance gets it too.
+
+    Talos reads the user data whenever it boots without a machine config (ADR 77).
+    """
 
     values: dict[str, str] | None
     is_updated: bool

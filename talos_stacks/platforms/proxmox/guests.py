@@ -152,10 +152,10 @@ async def _find(vm: StateResource, state: StateIndex, slots: asyncio.Semaphore) 
     if client is None:
         return FoundGuest(identity, error=NO_CLIENT)
     async with slots:
-        return await read_guest(identity, client)
+        return await _read_guest(identity, client)
 
 
-async def read_guest(identity: VmIdentity, client: Client) -> FoundGuest:
+async def _read_guest(identity: VmIdentity, client: Client) -> FoundGuest:
     """Return the guest that has a VM's ID now. This closes the client."""
     try:
         async with client:
@@ -195,7 +195,7 @@ class LeavingVms:
         identity = next((identity for identity in self.identities if identity.node == node), None)
         if identity is None:
             return
-        found = await read_guest(identity, platform_client(self.login, CHECKED_BY_PROGRAM))
+        found = await _read_guest(identity, platform_client(self.login, CHECKED_BY_PROGRAM))
         stopped = f"{node} has left the cluster, but guest {identity.vm_id} was not deleted"
         if found.error:
             raise OperationError(
