@@ -7,7 +7,7 @@ from zipfile import ZipFile
 
 import yaml
 
-from talos_stacks.cli.project.environment import installation_of
+from talos_stacks.project.environment import installation_of
 from tests.compatibility.releases import FORMAT_2
 
 _ARCHIVES = Path(__file__).parent / "compatibility/releases"

@@ -23,8 +23,8 @@ ALLOWED = {
     "components/runtime/messages.py": "run `pulumi up` again",
     "talos_stacks/cli/commands/import_/pulumi.py": "`pulumi refresh` and `pulumi up`",
     "talos_stacks/cli/commands/import_/tofu.py": "`pulumi stack export",
-    "talos_stacks/cli/commands/new/requirements.py": "make setup",
-    "talos_stacks/cli/commands/update/missing_fixes.py": "make setup",
+    "talos_stacks/project/requirements.py": "make setup",
+    "talos_stacks/project/missing_fixes.py": "make setup",
     "talos_stacks/engine/tools/plugins.py": "make setup",
     "talos_stacks/engine/invocation.py": "run `pulumi up`",
 }

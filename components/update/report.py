@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
 from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machinery import Bundle, ConfigError
-from talos_stacks.project.program import is_standard_program
+from talos_stacks.project.own_code import is_standard_program
 from talos_stacks.project.release import installed_release
 from talos_stacks.state.differences import Differences
 from talos_stacks.state.host_outage import HostOutage

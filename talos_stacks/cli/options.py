@@ -7,12 +7,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from talos_stacks.cli.command_table import SUMMARIES, manual_section
-from talos_stacks.cli.project.environment import restore_environment
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.environment import StackName
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import project_name
 from talos_stacks.project import (
+    StackRef,
     default_stack,
     find_project,
     is_project,
@@ -21,6 +20,7 @@ from talos_stacks.project import (
     no_stack_file_message,
     stack_names,
 )
+from talos_stacks.project.environment import restore_environment
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
     from talos_stacks.cli.project.stackfile import StackFile

@@ -12,7 +12,7 @@ from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
 from talos_stacks.migration.restricted_secrets import credential_warnings
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
-from talos_stacks.project.key_readers import reads_data_key
+from talos_stacks.project.own_code import reads_data_key
 from talos_stacks.topology import Topology, TopologyError, load, stackfile
 from talos_stacks.topology.claims import duplicate_claims, duplicate_foundation_claims
 from talos_stacks.topology.hints import Misplaced, find_misplaced, with_misplaced

@@ -1,7 +1,8 @@
-"""Locate the user's project and the data files that ship with the package."""
+"""Locate the user's project, its stacks, and the data files that ship with the package."""
 
 import os
 import re
+from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.findings import Finding, Location
@@ -104,3 +105,16 @@ def find_project() -> Path:
     """
     here = Path.cwd()
     return next((folder for folder in (here, *here.parents) if is_project(folder)), DATA)
+
+
+@dataclass(frozen=True)
+class StackRef:
+    """A stack's name and the path of its file, which may not have been read yet."""
+
+    name: str
+    path: Path
+
+    @property
+    def folder(self) -> Path:
+        """The project folder."""
+        return self.path.parent

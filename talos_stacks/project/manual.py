@@ -16,8 +16,7 @@ from talos_stacks.core import limits
 from talos_stacks.core.files import replace_file
 from talos_stacks.findings import FindingsError
 from talos_stacks.project import DATA, LOCK_FILE
-from talos_stacks.project.files import is_linked, read_file
-from talos_stacks.project.lock import digest, file_history, read_lock
+from talos_stacks.project.lock import digest, file_history, is_linked, read_file, read_lock
 from talos_stacks.project.release import installed_release
 
 _IGNORE_FILE = "docs/.gitignore"

@@ -10,11 +10,11 @@ from pathlib import Path
 
 from talos_stacks.cli.options import project_folder, selected_stack_ref
 from talos_stacks.cli.output.terminal import print_progress, print_result
-from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.tools import ToolError
 from talos_stacks.findings import join_names
 from talos_stacks.project import stack_names
+from talos_stacks.project.environment import restore_environment
 from talos_stacks.project.manual import restore_manual
 from talos_stacks.simulator import control, settings
 from talos_stacks.simulator.errors import LabError

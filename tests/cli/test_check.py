@@ -6,8 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.project import revisions
 from talos_stacks.machineconfig.checks import CHECKS
+from talos_stacks.project import revisions
 from tests.cli.support import ROOT, Run
 from tests.documents import document
 from tests.examples import lab_stack_file

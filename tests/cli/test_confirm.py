@@ -6,13 +6,13 @@ from argparse import Namespace
 import pytest
 
 from talos_stacks.cli.commands import raise_contract, update
-from talos_stacks.cli.commands.update.changes import FileChange
-from talos_stacks.cli.commands.update.environment import EnvironmentAction
 from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.plan import UpdatePlan
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.errors import CliError
+from talos_stacks.project.environment_update import EnvironmentAction
+from talos_stacks.project.managed_files import FileChange
 from tests.cli.answers import assert_declined
 from tests.cli.raise_contract.support import make_project, stack_text
 from tests.cli.updates import Keyboard

@@ -15,9 +15,8 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.new.corrections import value_error
 from talos_stacks.cli.commands.new.files import project_files
-from talos_stacks.cli.commands.new.questions import all_keys, prompt
+from talos_stacks.cli.commands.new.questions import all_keys, prompt, value_error
 from talos_stacks.cli.main import main
 from talos_stacks.cli.options import selected_stack
 from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, VARIANTS, arguments

@@ -8,9 +8,9 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase
+from talos_stacks.project import StackRef
 from talos_stacks.simulator.lab.overrides import Passphrase
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import Keyboard

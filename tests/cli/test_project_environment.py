@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.commands.update.environment import EnvironmentAction, plan_environment
-from talos_stacks.cli.project import environment as module
-from talos_stacks.cli.project.environment import (
+from talos_stacks.engine.tools.language_host import package_folders, required_plugins
+from talos_stacks.project import environment as module
+from talos_stacks.project import is_project
+from talos_stacks.project.environment import (
     installation_of,
     link_environment,
     reads_running_installation,
     restore_environment,
 )
-from talos_stacks.engine.tools.language_host import package_folders, required_plugins
-from talos_stacks.project import is_project
+from talos_stacks.project.environment_update import EnvironmentAction, plan_environment
 from talos_stacks.project.release import installed_release
 
 

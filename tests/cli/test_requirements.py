@@ -15,13 +15,11 @@ from zipfile import ZipFile
 
 import pytest
 
-from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.new.files import project_files, write_project
-from talos_stacks.cli.commands.new.requirements import pins_in, release_pins
-from talos_stacks.cli.commands.update import missing_fixes
-from talos_stacks.cli.commands.update.requirements import merge_requirements
+from talos_stacks.project import missing_fixes, requirements
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, entries_in, install
 from talos_stacks.project.lock import ProjectLock
+from talos_stacks.project.requirements import merge_requirements, pins_in, release_pins
 from tests.checkout import ROOT
 from tests.compatibility.releases import FORMAT_6, unpack
 from tests.projects import old_project, write_files

@@ -5,7 +5,7 @@ import tarfile
 
 import pytest
 
-from talos_stacks.cli.project.revisions import extract
+from talos_stacks.project.revisions import extract
 
 
 def archive(files=(), links=()):

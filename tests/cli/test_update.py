@@ -13,15 +13,13 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.commands.new import files as release_files
-from talos_stacks.cli.commands.new.requirements import LOCAL_NOTE, release_lines, release_pins
-from talos_stacks.cli.commands.update.changes import commit, staged
-from talos_stacks.cli.commands.update.managed_files import plan_managed_files
 from talos_stacks.cli.commands.update.plan import plan_update
-from talos_stacks.cli.commands.update.requirements import merge_requirements
-from talos_stacks.cli.project.environment import reads_running_installation
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import build_final_config
+from talos_stacks.project.environment import reads_running_installation
 from talos_stacks.project.lock import ProjectLock, digest
+from talos_stacks.project.managed_files import commit, plan_managed_files, staged
+from talos_stacks.project.requirements import LOCAL_NOTE, merge_requirements, release_lines, release_pins
 from talos_stacks.topology import stackfile
 from tests.cli.support import Run
 from tests.docs.outputs import assert_documented
@@ -315,7 +313,7 @@ def test_own_venv_is_replaced_only_by_a_working_one(
             Path(command[0]).parents[1].joinpath("installed").write_bytes(Path(command[-1]).read_bytes())
         return subprocess.CompletedProcess(command, int(pip_fails and "pip" in command))
 
-    monkeypatch.setattr("talos_stacks.cli.commands.update.environment.subprocess.run", run)
+    monkeypatch.setattr("talos_stacks.project.environment_update.subprocess.run", run)
     monkeypatch.setattr("shutil.which", lambda *_, **__: None)  # so that the checks run no talosctl
     before = read_files(write_files(project, {".venv/pyvenv.cfg": b"old"}))
     code, _, err = update("--yes")

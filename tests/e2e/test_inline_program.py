@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from talos_stacks.cli.project.environment import link_environment
+from talos_stacks.project.environment import link_environment
 from tests.components.library_guide import snippet
 from tests.docs.pages import blocks
 from tests.e2e.support.clone import Clone

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.commands.new.requirements import release_lines, release_pins
 from talos_stacks.engine.tools import PULUMI
+from talos_stacks.project.requirements import release_lines, release_pins
 from tests.checkout import ROOT
 from tests.pipelines.npm import or_skip, renovate_validator
 

@@ -16,10 +16,10 @@ from typing import Any
 import yaml
 
 from talos_stacks.cli.deployed import plugins
-from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.engine.tools import PULUMI, ensure_tool
 from talos_stacks.engine.tools.shims import write_language_host, write_script
 from talos_stacks.project import PROJECT
+from talos_stacks.project.environment import link_environment
 from tests.real.expectations import expect
 from tests.real.proxmox.host import Host
 from tests.real.settings import Settings

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.project import revisions
+from talos_stacks.project import revisions
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.rehearsal import base
 from talos_stacks.simulator.rehearsal.base import Base, NoBase, digest_working_tree

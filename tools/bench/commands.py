@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from talos_stacks.cli.project.revisions import tree
+from talos_stacks.project.revisions import tree
 from tools import ROOT
 from tools.bench import topologies
 from tools.bench.day_two_results import CommandsResult

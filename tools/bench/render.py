@@ -18,9 +18,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.project.revisions import tree
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS
+from talos_stacks.project.revisions import tree
 from tools import ROOT
 from tools.bench import render_report
 from tools.bench.render_projects import TALHELPER_VERSIONS, cluster, write_project, write_talhelper_project

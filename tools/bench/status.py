@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from talos_stacks.cli.project.revisions import tree
+from talos_stacks.project.revisions import tree
 from talos_stacks.simulator.lab.exec import wrap_command
 from tools import ROOT
 from tools.bench import processes

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-from talos_stacks.cli.commands.new.requirements import pins_in
 from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.project.lock import HISTORY_FILE, digest
+from talos_stacks.project.requirements import pins_in
 
 LAST_COMMIT = "991b3d3f"
 _ROOT = Path(__file__).resolve().parents[2]

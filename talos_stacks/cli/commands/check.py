@@ -18,21 +18,27 @@ from talos_stacks.cli.options import (
     selected_stack_names,
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
-from talos_stacks.cli.project import revisions
-from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
-from talos_stacks.cli.project.config_size import check_config_size
+from talos_stacks.cli.project.checks import (
+    check_config_size,
+    cross_stack_warnings,
+    exposed_secrets,
+    key_errors,
+    key_warnings,
+    missing_secrets,
+    orphaned_patches,
+    shared_findings,
+    unguarded_workflows,
+)
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
-from talos_stacks.cli.project.keys import exposed_secrets, key_errors, key_warnings, missing_secrets
 from talos_stacks.cli.project.stack_order import check_stack_order
 from talos_stacks.cli.project.stackfile import IN_PROGRAM, StackFile, read
-from talos_stacks.cli.project.workflows import unguarded_workflows
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.findings import Finding, Location, format_path, join_names, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.new_findings import by_node, finding_key, split_findings
 from talos_stacks.migration.validation import validate_stack
-from talos_stacks.project import ignored_stack_files
+from talos_stacks.project import ignored_stack_files, revisions
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import StackFileError, project_file_errors
 

@@ -23,8 +23,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, printable
-from talos_stacks.cli.project.all_stacks import conflicts_with_other_stacks
-from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.cli.project.checks import conflicts_with_other_stacks
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED
@@ -39,6 +38,7 @@ from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.project import StackRef
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import destroyed_machines

@@ -34,7 +34,6 @@ from talos_stacks.cli.options import (
     resolve_project,
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
-from talos_stacks.cli.project import revisions
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.core.errors import CliError
@@ -43,6 +42,7 @@ from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.machineconfig.provenance.lookup import Cause, OriginsTable, cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
+from talos_stacks.project import revisions
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, stackfile
 

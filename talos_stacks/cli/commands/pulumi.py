@@ -3,9 +3,9 @@
 import argparse
 
 from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.engine import command
 from talos_stacks.project import find_project
+from talos_stacks.project.environment import restore_environment
 from talos_stacks.project.manual import restore_manual
 
 _ABOUT = """Run Pulumi with your own backend and credentials, even if it is not on PATH. Use this for what

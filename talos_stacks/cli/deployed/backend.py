@@ -13,7 +13,6 @@ from typing import Any
 
 from talos_stacks.cli.deployed import labs
 from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_errors
@@ -28,7 +27,7 @@ from talos_stacks.engine.passphrase import (
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud, parse_json, project_folder, run_pulumi
 from talos_stacks.engine.tools import PULUMI, ensure_tool, find_tool
 from talos_stacks.engine.tools.sources import requires_pinned_pulumi
-from talos_stacks.project import PROJECT
+from talos_stacks.project import PROJECT, StackRef
 from talos_stacks.state import Resource
 
 Resources = Sequence[Resource]

@@ -7,7 +7,7 @@ from itertools import pairwise
 from typing import Any, Self
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.project import StackRef
 
 _ENTRIES = 20
 _CHANGING_OPS = ("create", "update", "replace", "delete")

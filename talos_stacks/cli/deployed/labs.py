@@ -6,11 +6,10 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.engine.processes import command_line
-from talos_stacks.project import simulated_stack
+from talos_stacks.project import StackRef, simulated_stack
 
 ONLY_IN_LAB = "only the lab's copy of the stack file has it, and `talos-stacks lab down` deletes that"
 """Follows the description of a change to a stack's config inside a lab."""

@@ -12,13 +12,13 @@ from typing import IO
 
 from talos_stacks.cli.output import progress
 from talos_stacks.cli.output.progress.rows import Row
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.core.secrets.masking import mask
 from talos_stacks.engine.launcher import Launch, shell_code
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan
+from talos_stacks.project import StackRef
 from talos_stacks.state.report import ProgramReport, ReportError, ReportFile, report_file
 
 _KEPT_LOGS = 20

@@ -10,12 +10,11 @@ from pathlib import Path
 from typing import Any, Self
 
 from talos_stacks import findings
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.findings import Finding, secret_placeholder
-from talos_stacks.project import PROJECT
-from talos_stacks.project.program import has_own_program
+from talos_stacks.project import PROJECT, StackRef
+from talos_stacks.project.own_code import has_own_program
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
 from talos_stacks.topology.stackfile.layers import ValueOrigins

@@ -1,5 +1,6 @@
-"""Write generated files into a project without losing anything that is already there."""
+"""Write stack files, patches and inventories into a project without losing anything that is already there."""
 
+import json
 import re
 from collections.abc import Container, Mapping
 from pathlib import Path
@@ -9,7 +10,9 @@ from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.project import StackRef
 from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.project.inventory import Record, file_name
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.schema import CLUSTER_KEY
 from talos_stacks.topology.stackfile import StackFileError
@@ -69,3 +72,10 @@ def _other_keys(name: str, folder: Path) -> str:
     except StackFileError:
         return "it cannot be read"
     return ", ".join(sorted(({*parsed.config} - {"cluster"}) | ({*parsed.top} - {"config"})))
+
+
+def write_inventory(stack: StackRef, records: Mapping[str, Record]) -> None:
+    """Replace a stack's inventory. ``records`` has the machines by node name."""
+    machines = [{**record, "node": name} for name, record in records.items()]
+    text = json.dumps({"machines": machines}, indent=2)
+    write_all({file_name(stack.name): f"{text}\n"}, stack.folder, force=True)

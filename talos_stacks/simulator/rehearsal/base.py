@@ -6,11 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.project import revisions
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.machineconfig.built_in import changed_since
-from talos_stacks.project import PACKAGE
+from talos_stacks.project import PACKAGE, revisions
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.project.inventory import file_name
 from talos_stacks.project.lock import read_lock

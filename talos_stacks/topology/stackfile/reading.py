@@ -14,7 +14,7 @@ from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.project import PROJECT, ignored_stack_files, stack_names
-from talos_stacks.project.key_readers import reads_config_key
+from talos_stacks.project.own_code import reads_config_key
 from talos_stacks.project.shared_files import read_shared_file
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.stackfile.layers import Layer, MergedCluster, ValueOrigins, has_extends, merge_cluster

@@ -31,8 +31,8 @@ from talos_stacks.cli.options import (
     selected_stack_ref,
 )
 from talos_stacks.cli.output.terminal import print_markup, print_progress, print_result, print_verbatim, warn
-from talos_stacks.cli.project.inventory import write_inventory
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.cli.project.write_files import write_inventory
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint

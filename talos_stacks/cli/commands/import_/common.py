@@ -15,7 +15,6 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.options import StoreStack, add_output_option, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import Finding, format_path, plural
@@ -24,7 +23,7 @@ from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machinery.releases.versions import Version, parse_tag
 from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster
-from talos_stacks.project import is_project, stack_names
+from talos_stacks.project import StackRef, is_project, stack_names
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _EXIT_FINDINGS = 2

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.discover.nodes import Completion, nodes_by_address, records_by_node
 from talos_stacks.cli.commands.discover.write import without_blanks
-from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys, value_error
 from talos_stacks.cli.commands.new.discovery import Discovery
 from talos_stacks.cli.commands.new.files import stack_file, write_project
 from talos_stacks.cli.commands.new.questions import (
@@ -16,20 +15,21 @@ from talos_stacks.cli.commands.new.questions import (
     all_keys,
     answer_errors,
     build_cluster,
+    error_lines,
     prompt,
     questions,
+    unaffected_keys,
+    value_error,
 )
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
-from talos_stacks.cli.project.environment import link_environment
-from talos_stacks.cli.project.inventory import write_inventory
-from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.cli.project.write_files import write_stack_files
+from talos_stacks.cli.project.write_files import write_inventory, write_stack_files
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.project import is_project
+from talos_stacks.project import StackRef, is_project
+from talos_stacks.project.environment import link_environment
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 

@@ -6,16 +6,15 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands import schema
-from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.new.requirements import REQUIREMENTS_FILES
-from talos_stacks.cli.commands.update.changes import EXECUTABLES, INSTALLER, LAUNCHER
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented
-from talos_stacks.project import DATA, LOCK_FILE, PROJECT, TEMPLATE, install_packages
+from talos_stacks.project import DATA, LOCK_FILE, PROJECT, TEMPLATE, install_packages, requirements
 from talos_stacks.project.lock import ProjectLock, digest
+from talos_stacks.project.managed_files import EXECUTABLES, INSTALLER, LAUNCHER
 from talos_stacks.project.manual import restore_manual, shipped_pages
+from talos_stacks.project.requirements import REQUIREMENTS_FILES
 
 _VERSION_COMMENTS = {
     "talos": "change this line to upgrade Talos",

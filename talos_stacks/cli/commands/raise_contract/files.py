@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.commands.update.changes import FileChange, staged
 from talos_stacks.core.errors import CliError
-from talos_stacks.project.files import read_file
+from talos_stacks.project.lock import read_file
+from talos_stacks.project.managed_files import FileChange, staged
 
 
 @dataclass(frozen=True)

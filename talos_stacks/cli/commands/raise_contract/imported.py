@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.talos.rederive import is_derivable, is_import_folder
-from talos_stacks.project.files import is_linked, read_file
+from talos_stacks.project.lock import is_linked, read_file
 
 
 def derivable_files(project: Path, plan: Plan) -> dict[str, str]:

@@ -31,7 +31,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.releases.compatibility import OLDEST_CONTRACT
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.talos.topics import is_scope_condition
-from talos_stacks.project.files import is_linked
+from talos_stacks.project.lock import is_linked
 
 _LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")
 

@@ -2,7 +2,6 @@
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.lock_holders import require_unlocked
@@ -10,6 +9,7 @@ from talos_stacks.engine.pending_operations import has_orphans
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import did_you_mean
 from talos_stacks.platforms.proxmox.guests import MANUAL, VmIdentity, find_guests, forget_command, proxmox_vms
+from talos_stacks.project import StackRef
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.proxmox import with_accepted_uuid
 

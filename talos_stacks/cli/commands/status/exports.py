@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.project import StackRef
 
 _AT_ONCE = min(16, 2 * (os.cpu_count() or 1) + 1)
 """Pulumi derives each stack's key, which keeps a core busy. More processes would slow down the command's own work."""

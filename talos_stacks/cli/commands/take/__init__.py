@@ -4,10 +4,8 @@ import argparse
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.take.checkout import written
-from talos_stacks.cli.commands.take.guard import accepted_changes
-from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs
-from talos_stacks.cli.commands.take.secret_uses import check_secret_uses, render_stacks
+from talos_stacks.cli.commands.take.guard import accepted_changes, check_secret_uses, render_stacks
+from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs, written
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_result

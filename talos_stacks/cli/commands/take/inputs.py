@@ -1,15 +1,18 @@
-"""Read the stack files, shared files and patches of a Git tree or an archive."""
+"""Read the stack files, shared files and patches of a Git tree or an archive, and write them into the checkout."""
 
 import os
 import re
+import shutil
 import tarfile
-from collections.abc import Iterator, Mapping
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import cache, partial
 from pathlib import Path
 
-from talos_stacks.cli.project import revisions
 from talos_stacks.core.errors import CliError
+from talos_stacks.project import revisions
 from talos_stacks.project.shared_files import SUFFIXES
 
 _INPUT = re.compile(r"patches(/.*)?|Pulumi\.[^/]+\.yaml", re.DOTALL)
@@ -85,3 +88,34 @@ def _archive_inputs(file: str) -> Inputs:
     except (tarfile.TarError, EOFError):
         raise CliError(f"{file} is not a complete tar archive; pass the request's commit instead") from None
     return inputs
+
+
+@contextmanager
+def written(project: Path, removed: Iterable[str], changes: Mapping[str, bytes]) -> Iterator[None]:
+    """Remove and write these files. If the block raises an exception, put the earlier files back."""
+    earlier: dict[Path, Path] = {}
+    created: list[Path] = []
+    with tempfile.TemporaryDirectory(prefix="talos-stacks-") as folder:
+        try:
+            for path in (project / name for name in (*removed, *changes)):
+                if path.is_symlink() or path.is_file():
+                    earlier[path] = Path(shutil.copy2(path, Path(folder, str(len(earlier))), follow_symlinks=False))
+                    _remove(path)
+            for name, content in changes.items():
+                (project / name).parent.mkdir(parents=True, exist_ok=True)
+                created.append(project / name)
+                (project / name).write_bytes(content)
+            yield
+        except BaseException:
+            for path in filter(Path.is_file, created):
+                _remove(path)
+            for path, copy in earlier.items():
+                path.parent.mkdir(parents=True, exist_ok=True)
+                shutil.move(copy, path)
+            raise
+
+
+def _remove(path: Path) -> None:
+    path.unlink()
+    with suppress(OSError):  # the folder is not empty
+        os.removedirs(path.parent)

@@ -23,7 +23,6 @@ from talos_stacks.cli.options import reject_with_all, resolve_project
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.plan_text import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result, printable
-from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.console.entrypoint import INTERRUPTED
@@ -32,6 +31,7 @@ from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
 from talos_stacks.findings import join_names
+from talos_stacks.project.environment import restore_environment
 
 
 def update_all(options: argparse.Namespace) -> int:

@@ -9,8 +9,7 @@ from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
 from talos_stacks.cli.output.terminal import print_question, print_result
-from talos_stacks.cli.project.all_stacks import valid_topologies
-from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.cli.project.checks import valid_topologies
 from talos_stacks.cli.project.stackfile import StackFile, has_encrypted_values
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
@@ -26,6 +25,7 @@ from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud
 from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import talos_servers
+from talos_stacks.project import StackRef
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers
 from talos_stacks.topology import Topology

@@ -7,20 +7,20 @@ import argparse
 import re
 from pathlib import Path
 
-from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.update.changes import check_unchanged, commit, staged
-from talos_stacks.cli.commands.update.environment import EnvironmentAction, prepared_environment, switch_environment
-from talos_stacks.cli.commands.update.missing_fixes import find_missing_fixes, find_removed_commands
 from talos_stacks.cli.commands.update.plan import apply_update, plan_update
 from talos_stacks.cli.commands.update.report import report_lines, section
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
-from talos_stacks.cli.project.environment import read_installation
-from talos_stacks.cli.project.workflows import unguarded_workflows
+from talos_stacks.cli.project.checks import unguarded_workflows
 from talos_stacks.core.errors import CliError
-from talos_stacks.project.files import read_file
+from talos_stacks.project import requirements
+from talos_stacks.project.environment import read_installation
+from talos_stacks.project.environment_update import EnvironmentAction, prepared_environment, switch_environment
 from talos_stacks.project.install_packages import HASHES
+from talos_stacks.project.lock import read_file
+from talos_stacks.project.managed_files import check_unchanged, commit, staged
+from talos_stacks.project.missing_fixes import find_missing_fixes, find_removed_commands
 
 _ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and
 asks first. It keeps the files that you changed, and touches neither stack files nor clusters.

@@ -4,9 +4,7 @@ import difflib
 import re
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.cli.commands.update.changes import FileChange
 from talos_stacks.cli.commands.update.impact import UpdateImpact
-from talos_stacks.cli.commands.update.managed_files import MERGE_FOLDER
 from talos_stacks.cli.commands.update.plan import UpdatePlan
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.hints import DATA
@@ -14,6 +12,7 @@ from talos_stacks.core.secrets.formats import URL_CREDENTIALS
 from talos_stacks.findings import plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
+from talos_stacks.project.managed_files import MERGE_FOLDER, FileChange
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml", ".github/")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""

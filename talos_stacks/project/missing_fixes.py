@@ -9,13 +9,11 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from talos_stacks.cli.commands.new import requirements
-from talos_stacks.cli.commands.update.changes import INSTALLER, FileChange
-from talos_stacks.cli.commands.update.managed_files import ALIASES
 from talos_stacks.findings import Finding, Location
-from talos_stacks.project import DATA
-from talos_stacks.project.files import read_file
+from talos_stacks.project import DATA, requirements
 from talos_stacks.project.install_packages import HASHES
+from talos_stacks.project.lock import read_file
+from talos_stacks.project.managed_files import ALIASES, INSTALLER, FileChange
 
 _GITLAB, _OPERATOR = "pipelines/gitlab.yml", "pipelines/operator.yaml"
 _RUN = "pipelines/run"

@@ -16,12 +16,12 @@ from contextlib import contextmanager, nullcontext
 from enum import Enum
 from pathlib import Path
 
-from talos_stacks.cli.commands.new.requirements import package_of, release_pins
-from talos_stacks.cli.project.environment import installation_of, reads_running_installation, runs_in_virtualenv
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
 from talos_stacks.project import PACKAGE
+from talos_stacks.project.environment import installation_of, reads_running_installation, runs_in_virtualenv
 from talos_stacks.project.install_packages import install
+from talos_stacks.project.requirements import package_of, release_pins
 
 _VENV = ".venv"
 _BUILDS = ".venvs"
