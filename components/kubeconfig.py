@@ -1,6 +1,6 @@
 """The kubeconfigs that a cluster exports, and the guard for the Kubernetes providers that use them.
 
-That provider asks for its own replacement if the server or the CA in its kubeconfig changes, or if the kubeconfig is
+pulumi-kubernetes asks for its own replacement if the server or the CA in its kubeconfig changes, or if that is
 unknown. Only a ``clusterIdentifier`` that the state already has prevents that (``DiffConfig`` in its provider.go). So a
 transform that adds one would come too late for this update, and would change the provider in every earlier one.
 """

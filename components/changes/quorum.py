@@ -1,9 +1,8 @@
 """Reject an update whose steps would have to wait for a node or an etcd member that is missing.
 
-That check lets a member reboot if its etcd is already down, and a preview does not know whether it is. So a reboot that
-may be a repair is left to the check.
-
-A change that an earlier update has begun cannot be taken back, so it is never rejected here.
+The quorum check lets a member reboot if its etcd is already down, and a preview does not know whether it is. So a
+reboot that may be a repair is left to that check. A change that an earlier update has begun cannot be taken back, so
+it does not conflict with a rebuild.
 """
 
 from collections.abc import Collection, Iterator, Sequence

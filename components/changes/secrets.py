@@ -2,8 +2,8 @@
 
 Control planes change one at a time but share one etcd, so each must be able to read what the others write.
 
-Talos derives both from the cluster endpoint. An API server rejects a token unless it accepts the token's issuer and
-one of its audiences, and a kubelet renews a pod's token only as it nears its expiry.
+Talos derives a token's issuer and audience from the cluster endpoint. An API server rejects a token unless it accepts
+the issuer and one of the audiences, and a kubelet renews a pod's token only as it nears its expiry.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,6 +1,6 @@
 """Run the rollout plan in Pulumi, so that an update keeps etcd quorum and stops at the first failure.
 
-``talos_stacks.lifecycle.rollout.plan`` has the steps and their order, and `planner` feeds it from the state.
+``talos_stacks.lifecycle.rollout.plan`` has the steps and their order, and `context` feeds it from the state.
 
 - `dependencies` delays the registration of a worker's resources until its rollout slot is near. A worker cannot wait
   that long in a hook, which occupies one of Pulumi's ``--parallel`` steps.

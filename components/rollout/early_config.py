@@ -1,5 +1,6 @@
 """Apply a part of a node's next config early, because a step before its ConfigurationApply needs that part.
 
+An upgrade needs its kernel and registry settings, and a joining node needs a way through the others' firewalls.
 Applying the existing nodes' whole configs first would not do. A config may need a reboot, for which etcd needs the
 joining node's vote. It may only be staged. And a retiring node gets no config, although it is still an etcd member.
 """

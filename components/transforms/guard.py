@@ -1,8 +1,8 @@
 """Check the result of every transform and transformation that a program applies to our resources.
 
-The SDK's callback is ``register_transform`` in pulumi/runtime/_callbacks.py. It drops ``replace_with``, ``hide_diffs``,
-options that are False, and the dependencies and nested secrets of inputs. It fails on a ``replacement_trigger``.
-The callback here shows the transform every option, and sends Pulumi only what the transform has changed.
+This replaces the SDK's callback for a transform, ``register_transform`` in pulumi/runtime/_callbacks.py. That one drops
+``replace_with``, ``hide_diffs``, options that are False, and the dependencies and nested secrets of inputs. It fails on
+a ``replacement_trigger``. Ours shows the transform every option, and sends Pulumi only what the transform has changed.
 """
 
 import asyncio

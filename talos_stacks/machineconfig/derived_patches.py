@@ -4,10 +4,10 @@ Without ``grubUseUKICmdline``, the default before contract v1.12, the installer 
 machine.install and ignores the image's (Talos v1.13.9, bootloader/grub/install.go). Setting that key instead would drop
 what the installer carries over from the running kernel, such as net.ifnames=0, and so could rename the node's links.
 
-A built-in patch cannot do this, because the result depends on the user's patches.
+Only a ResolverConfig can clear the search domains, and Talos rejects it beside machine.network.nameservers, which is
+where the nameservers are up to contract v1.13.
 
-Only that document can clear the search domains, and Talos rejects it beside machine.network.nameservers, which is where
-the nameservers are up to contract v1.13. A built-in patch cannot choose, because the result depends on the user's.
+Neither can be a built-in patch, because the result depends on the user's patches.
 """
 
 import json

@@ -1,6 +1,7 @@
 """Diff two machine configs, and format the changes: by document, with removals first, and then by path.
 
-This is only for display. For Talos, and so for every prediction, one document is removed and another is new.
+A renamed document is shown by the values that differ, but only for display. For Talos, and so for every prediction,
+one document is removed and another is new.
 """
 
 import difflib

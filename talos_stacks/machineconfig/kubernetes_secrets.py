@@ -1,9 +1,9 @@
 """Find the secrets in the stack's manifests, and keep them out of the machine config, which os:reader can read.
 
-They stay in the form of inline manifest patches, so that they are checked and filled in like any other patch.
+Kubernetes Secrets stay in the form of inline manifest patches, so they are checked and filled in like any other.
 
-In a field that Kubernetes defines, a value needs a suspicion. In free text, such as a variable, an argument, the data
-of a ConfigMap or any field of a custom resource, a value may be a secret unless it clearly is none.
+In other objects, the value of a field that Kubernetes defines is a secret only if it looks like one. Free text may be a
+secret unless it clearly is none: a variable, an argument, the data of a ConfigMap or any field of a custom resource.
 """
 
 import re

@@ -1,14 +1,13 @@
 """Find the config changes that stop, evict or strand pods although no node goes down.
 
+``impact`` says what a change does to the node, and this module says what it does to the pods. Each function gets a
+node's old and new config, and stays quiet about a change that only gives pods more.
+
 A restarted kubelet admits its running pods again, and stops those that it rejects (``HandlePodAdditions`` and
 lifecycle/predicate.go in Kubernetes).
 
-Source: controllers/network/nftables_chain_config.go and etcfile.go, and controllers/k8s in Talos v1.14.0-rc.1.
-
-Source: controllers/k8s/node_apply.go, block/volume_config.go and cri/seccomp_profile_file.go in Talos v1.14.0-rc.1.
-
-``impact`` says what a change does to the node, and this package says what it does to the pods. Each function gets a
-node's old and new config, and stays quiet about a change that only gives pods more.
+Sources, in the controllers of Talos v1.14.0-rc.1: k8s, network/nftables_chain_config.go, network/etcfile.go,
+block/volume_config.go and cri/seccomp_profile_file.go.
 """
 
 import re

@@ -8,7 +8,7 @@ Only public fields are shown: numbers, booleans, addresses, sizes and enums acco
 strings that the topology or the kernel determines. A string that also appears in the rendered config is shown too,
 and so is a boolean that is written as a string, as in a flag or a sysctl.
 
-Only definite secrets are reported, because each one stops an update.
+In a patch, only definite secrets are reported, because each one stops an update.
 """
 
 import base64

@@ -1,6 +1,6 @@
 """Check that each component's version has the flags that a config names, and that health probes can reach it.
 
-Sources: the static pods in controllers/k8s, and system/services/kubelet.go, of Talos 1.10 to 1.14.
+Sources of the probes: the static pods in controllers/k8s, and system/services/kubelet.go, of Talos 1.10 to 1.14.
 """
 
 import re

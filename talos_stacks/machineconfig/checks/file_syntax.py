@@ -2,8 +2,8 @@
 
 A message never quotes a file, which may hold a secret.
 
-Talos merges all parts into one file of version 3, in which containerd only logs an unknown key. containerd 2.3, of
-Talos 1.14, converts some keys of the old plugin, but none of a table that Talos sets too.
+Talos merges the parts of containerd's config into one file of version 3, in which an unknown key is only logged.
+containerd 2.3, of Talos 1.14, converts some keys of the old plugin, but none of a table that Talos sets too.
 Sources: internal/cri/config and plugins/cri of containerd 2.0 to 2.3, and hack/cri-*.* of Talos 1.10 to 1.14.
 """
 

@@ -1,7 +1,7 @@
 """Render templates strictly, in a sandbox in which an untrusted patch can be safely checked, rendered and previewed.
 
-Jinja's own sandbox only blocks Python's internals. This one uses allowlists for syntax (``allowed_syntax``), attributes
-and calls (``allowed_attributes``) and filters (``filters``), and counts every step (``limits``). The output never
+Jinja's own sandbox only blocks Python's internals. This one uses allowlists for syntax, attributes and calls
+(``allowed_syntax``) and filters (``filters``), and counts every step (``limits``). The output never
 depends on time, randomness, the environment or set order.
 """
 

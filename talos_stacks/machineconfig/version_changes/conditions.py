@@ -2,7 +2,7 @@
 
 A node boots the new version with its old config, and takes pods before it gets the new one. Those pods would keep the
 new search domains and mount options until they are recreated, and a node without time sync would never become ready.
-Each function returns a new config, and leaves it to the caller to find out whether the old version accepts it.
+So such choices are copied into the old config. The caller finds out whether the old version accepts the result.
 """
 
 import re

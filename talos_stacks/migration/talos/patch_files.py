@@ -1,6 +1,7 @@
 """Write the patch files that give each node of a stack a certain machine config, widest scope first.
 
-The extra files hold what the other tool keeps in its own config, such as links and certificate names.
+Files are joined so that a stack has no more of them than its source had. The extra ones hold what the other tool keeps
+in its own config, such as links and certificate names.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
