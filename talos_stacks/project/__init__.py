@@ -22,6 +22,19 @@ _ALMOST_A_STACK_FILE = re.compile(
 )
 
 
+@dataclass(frozen=True)
+class StackRef:
+    """A stack's name and the path of its file, which may not have been read yet."""
+
+    name: str
+    path: Path
+
+    @property
+    def folder(self) -> Path:
+        """The project folder."""
+        return self.path.parent
+
+
 def simulated_stack() -> str:
     """Return the stack whose lab this process runs in, or "" outside of a lab."""
     return os.environ.get("LAB_STACK", "")
@@ -105,16 +118,3 @@ def find_project() -> Path:
     """
     here = Path.cwd()
     return next((folder for folder in (here, *here.parents) if is_project(folder)), DATA)
-
-
-@dataclass(frozen=True)
-class StackRef:
-    """A stack's name and the path of its file, which may not have been read yet."""
-
-    name: str
-    path: Path
-
-    @property
-    def folder(self) -> Path:
-        """The project folder."""
-        return self.path.parent

@@ -13,9 +13,8 @@ from pathlib import Path, PurePosixPath
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.project import requirements
 from talos_stacks.project.git_ignore import is_tracked, tracks_any
-from talos_stacks.project.install_packages import HASHES, decode
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode
 from talos_stacks.project.lock import ProjectLock, digest, file_history, is_linked, read_file
 from talos_stacks.project.manual import is_page, plan_manual
 from talos_stacks.project.requirements import REQUIREMENTS_FILES, merge_requirements
@@ -23,103 +22,7 @@ from talos_stacks.project.requirements import REQUIREMENTS_FILES, merge_requirem
 LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
 INSTALLER = "install_packages.py"
 EXECUTABLES = (LAUNCHER, "pipelines/run")
-
-
-@dataclass(frozen=True)
-class FileChange:
-    """The creation, replacement or deletion of one file. None stands for a file that does not exist."""
-
-    name: str
-    """The path in the project."""
-    old: bytes | None = field(repr=False)
-    new: bytes | None = field(repr=False)
-
-
-@dataclass
-class Changes:
-    """Planned file changes, with notes about what the update leaves to the user."""
-
-    files: list[FileChange] = field(default_factory=list)
-    notes: list[str] = field(default_factory=list)
-
-
-def check_unchanged(project: Path, changes: Sequence[FileChange]) -> None:
-    """Raise CliError if a file was edited after the changes were planned."""
-    before = {change.name: change.old for change in reversed(changes)}
-    if edited := [name for name, content in before.items() if read_file(project, name) != content]:
-        raise CliError(f"{', '.join(edited)} changed during the update; nothing was updated. Run the command again")
-
-
-@contextmanager
-def staged(project: Path, changes: Sequence[FileChange]) -> Iterator[list[tuple[Path | None, Path]]]:
-    """Write each new file next to its target, and yield the pairs for ``commit``.
-
-    A full disk or a read-only folder fails here, before the project has changed.
-    """
-    pairs: list[tuple[Path | None, Path]] = []
-    try:
-        for number, change in enumerate(changes):
-            target = project / change.name
-            temporary = None if change.new is None else target.with_name(f".{target.name}.{number}.new")
-            pairs.append((temporary, target))
-            if temporary is not None:
-                _write(temporary, change, target)
-        yield pairs
-    finally:
-        for temporary, _ in pairs:
-            if temporary is not None and os.path.lexists(temporary):
-                temporary.unlink()
-
-
-def _write(temporary: Path, change: FileChange, target: Path) -> None:
-    temporary.parent.mkdir(parents=True, exist_ok=True)
-    temporary.unlink(missing_ok=True)
-    with temporary.open("xb") as file:
-        if target.exists():
-            shutil.copymode(target, temporary)
-        elif change.name in EXECUTABLES:
-            temporary.chmod(0o755)
-        file.write(change.new or b"")
-        file.flush()
-        os.fsync(file.fileno())
-
-
-def commit(project: Path, pairs: Sequence[tuple[Path | None, Path]]) -> None:
-    """Move the staged files into place and delete the others, in order. Then remove the folders that became empty."""
-    for temporary, target in pairs:
-        if temporary is None:
-            target.unlink()
-        else:
-            temporary.replace(target)
-    deleted = (target.relative_to(project) for temporary, target in pairs if temporary is None)
-    for folder in sorted({project / parent for path in deleted for parent in path.parents[:-1]}, reverse=True):
-        if not any(folder.iterdir()):
-            folder.rmdir()
-
-
 _RUNNER_CONFLICT = re.compile(rb"^<{7} copy\n( *runs-on:.*\n(?: .*\n)*)={7}\n *runs-on:.*\n>{7} new\n", re.M)
-
-
-def merge_workflow(*, copy: bytes, old: bytes, new: bytes) -> bytes | None:
-    """Return the copy with the changes from ``old`` to ``new``, or None if Git cannot merge them.
-
-    The user's choice of a runner stays.
-    """
-    versions = {"copy": copy, "old": old, "new": new}
-    with tempfile.TemporaryDirectory() as folder:
-        for name, content in versions.items():
-            Path(folder, name).write_bytes(content.replace(b"\r\n", b"\n"))
-        command = ["git", "merge-file", "--stdout", "--no-diff3", *versions]
-        try:
-            result = subprocess.run(command, cwd=folder, capture_output=True, check=False)
-        except OSError:
-            return None
-    merged, resolved = _RUNNER_CONFLICT.subn(rb"\1", result.stdout)
-    if result.returncode != resolved:  # Git exits with the number of conflicts
-        return None
-    return merged.replace(b"\n", b"\r\n") if b"\r\n" in copy else merged
-
-
 MERGE_FOLDER = "out/talos-stacks-update"
 """Where the release's version of a file goes if the user has changed the file."""
 ALIASES = "stacks.mk"
@@ -138,6 +41,24 @@ _RUNNER_GUARD = b"TALOS_STACKS_DISPOSABLE_RUNNERS"
 """Marks a workflow that stops on a self-hosted runner."""
 _PULUMI_VERSION = re.compile(rb"^requiredPulumiVersion:([^\r\n]*)", re.MULTILINE)
 _MINIMUM = re.compile(rb"""\s*["']?>=\s*v?(\d+)\.(\d+)\.(\d+)["']?\s*(?:#.*)?""")
+
+
+@dataclass(frozen=True)
+class FileChange:
+    """The creation, replacement or deletion of one file. None stands for a file that does not exist."""
+
+    name: str
+    """The path in the project."""
+    old: bytes | None = field(repr=False)
+    new: bytes | None = field(repr=False)
+
+
+@dataclass
+class Changes:
+    """Planned file changes, with notes about what the update leaves to the user."""
+
+    files: list[FileChange] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
 
 
 def plan_managed_files(project: Path, release: Mapping[str, bytes], lock: ProjectLock | None) -> Changes:
@@ -166,7 +87,7 @@ class _Planner:
         self.changes = Changes()
 
     def update_requirements(self) -> None:
-        text = decode(read_file(self._project, requirements.FILE) or b"")
+        text = decode(read_file(self._project, REQUIREMENTS) or b"")
         hashes = decode(read_file(self._project, HASHES) or b"")
         texts, notes = merge_requirements(text, self._lock, hashes)
         self.changes.notes += notes
@@ -271,7 +192,7 @@ class _Planner:
             return
         merged = None
         if old is not None and not is_linked(self._project, workflow):
-            merged = merge_workflow(copy=copy, old=old, new=new)
+            merged = _merge_workflow(copy=copy, old=old, new=new)
         if merged is None:
             self.changes.notes.append(f"{workflow} is your copy of {name}; make the same changes to it")
         elif merged != copy:
@@ -335,3 +256,77 @@ def _minimum(constraint: bytes) -> tuple[int, ...]:
     """Return the version of a plain ``>=`` constraint, or an empty tuple for any other."""
     match = _MINIMUM.fullmatch(constraint)
     return tuple(map(int, match.groups())) if match else ()
+
+
+def check_unchanged(project: Path, changes: Sequence[FileChange]) -> None:
+    """Raise CliError if a file was edited after the changes were planned."""
+    before = {change.name: change.old for change in reversed(changes)}
+    if edited := [name for name, content in before.items() if read_file(project, name) != content]:
+        raise CliError(f"{', '.join(edited)} changed during the update; nothing was updated. Run the command again")
+
+
+@contextmanager
+def staged(project: Path, changes: Sequence[FileChange]) -> Iterator[list[tuple[Path | None, Path]]]:
+    """Write each new file next to its target, and yield the pairs for ``commit``.
+
+    A full disk or a read-only folder fails here, before the project has changed.
+    """
+    pairs: list[tuple[Path | None, Path]] = []
+    try:
+        for number, change in enumerate(changes):
+            target = project / change.name
+            temporary = None if change.new is None else target.with_name(f".{target.name}.{number}.new")
+            pairs.append((temporary, target))
+            if temporary is not None:
+                _write(temporary, change, target)
+        yield pairs
+    finally:
+        for temporary, _ in pairs:
+            if temporary is not None and os.path.lexists(temporary):
+                temporary.unlink()
+
+
+def _write(temporary: Path, change: FileChange, target: Path) -> None:
+    temporary.parent.mkdir(parents=True, exist_ok=True)
+    temporary.unlink(missing_ok=True)
+    with temporary.open("xb") as file:
+        if target.exists():
+            shutil.copymode(target, temporary)
+        elif change.name in EXECUTABLES:
+            temporary.chmod(0o755)
+        file.write(change.new or b"")
+        file.flush()
+        os.fsync(file.fileno())
+
+
+def commit(project: Path, pairs: Sequence[tuple[Path | None, Path]]) -> None:
+    """Move the staged files into place and delete the others, in order. Then remove the folders that became empty."""
+    for temporary, target in pairs:
+        if temporary is None:
+            target.unlink()
+        else:
+            temporary.replace(target)
+    deleted = (target.relative_to(project) for temporary, target in pairs if temporary is None)
+    for folder in sorted({project / parent for path in deleted for parent in path.parents[:-1]}, reverse=True):
+        if not any(folder.iterdir()):
+            folder.rmdir()
+
+
+def _merge_workflow(*, copy: bytes, old: bytes, new: bytes) -> bytes | None:
+    """Return the copy with the changes from ``old`` to ``new``, or None if Git cannot merge them.
+
+    The user's choice of a runner stays.
+    """
+    versions = {"copy": copy, "old": old, "new": new}
+    with tempfile.TemporaryDirectory() as folder:
+        for name, content in versions.items():
+            Path(folder, name).write_bytes(content.replace(b"\r\n", b"\n"))
+        command = ["git", "merge-file", "--stdout", "--no-diff3", *versions]
+        try:
+            result = subprocess.run(command, cwd=folder, capture_output=True, check=False)
+        except OSError:
+            return None
+    merged, resolved = _RUNNER_CONFLICT.subn(rb"\1", result.stdout)
+    if result.returncode != resolved:  # Git exits with the number of conflicts
+        return None
+    return merged.replace(b"\n", b"\r\n") if b"\r\n" in copy else merged

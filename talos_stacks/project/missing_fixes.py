@@ -11,7 +11,7 @@ from pathlib import Path
 
 from talos_stacks.findings import Finding, Location
 from talos_stacks.project import DATA, requirements
-from talos_stacks.project.install_packages import HASHES
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
 from talos_stacks.project.lock import read_file
 from talos_stacks.project.managed_files import ALIASES, INSTALLER, FileChange
 
@@ -87,7 +87,7 @@ _SCRIPT_GUARDS = (
 def find_missing_fixes(project: Path, changes: Sequence[FileChange]) -> Iterator[Finding]:
     """Report each file that still installs unverified code, installs with secrets, or lacks a pipeline's guard."""
     text_of = partial(_text_after, project, changes)
-    yield from requirements.unverified_entries(text_of(requirements.FILE), text_of(HASHES))
+    yield from requirements.unverified_entries(text_of(REQUIREMENTS), text_of(HASHES))
     if _UNCHECKED_PIP.search(text_of("Makefile")):
         hint = f"replace its pip command with `$(BIN)/python -I {INSTALLER}`"
         yield Finding(Location("Makefile"), "runs pip with all variables, and does not require hashes", hint)

@@ -10,6 +10,8 @@ from talos_stacks.project.lock import digest
 _PROGRAM = "__main__.py"
 _SHIPPED = (TEMPLATE / _PROGRAM, DATA / _PROGRAM)
 """That of a new project, and that of a checkout."""
+_TEMPLATE_CODE = re.compile(r"\{\{.*?\}\}|\{%.*?%\}", re.DOTALL)
+_DATA = re.compile(r"""\bdata\b(?:(?:\.get\(|\[)\s*["']([^"']+)["']|\.(\w+)\b(?!\())?""")
 
 
 def has_own_program(folder: Path) -> bool:
@@ -21,10 +23,6 @@ def is_standard_program(path: Path) -> bool:
     """Return whether the program in a file or a folder deploys the stack files and nothing else."""
     own = path / _PROGRAM if path.is_dir() else path
     return own.is_file() and digest(own.read_bytes()) in {digest(it.read_bytes()) for it in _SHIPPED if it.is_file()}
-
-
-_TEMPLATE_CODE = re.compile(r"\{\{.*?\}\}|\{%.*?%\}", re.DOTALL)
-_DATA = re.compile(r"""\bdata\b(?:(?:\.get\(|\[)\s*["']([^"']+)["']|\.(\w+)\b(?!\())?""")
 
 
 def reads_data_key(project: Path, key: str) -> bool:

@@ -27,8 +27,7 @@ from talos_stacks.project.install_packages import (
 )
 from talos_stacks.project.lock import ProjectLock, file_history
 
-FILE = REQUIREMENTS
-REQUIREMENTS_FILES = (HASHES, FILE)
+REQUIREMENTS_FILES = (HASHES, REQUIREMENTS)
 """The files whose content depends on the source of the release and on the user's own requirements."""
 LOCAL_NOTE = "# This path exists only on this machine. For other users and CI, use the URL of a release's wheel."
 UNKNOWN_NOTE = "# The source of this release is unknown. Enter the URL of its wheel, then run `talos-stacks update`."
@@ -37,7 +36,7 @@ UNKNOWN_SOURCE = "file:///URL-OF-THE-RELEASE"
 LATEST_RELEASE = "# Latest release:"
 """Starts the comment that Renovate updates. Changing only the requirement would conflict with the pins below it."""
 _BUILD_LOCK = "requirements-build.txt"
-_HASHES_NOTE = f"# `talos-stacks update` writes this file, and `make setup` installs it before {FILE}."
+_HASHES_NOTE = f"# `talos-stacks update` writes this file, and `make setup` installs it before {REQUIREMENTS}."
 _GITHUB_RELEASE = re.compile(r"https://github\.com/([^/]+/[^/]+)/releases/download/v")
 _NAME = re.compile(r"([A-Za-z0-9][\w.-]*)\s*(?:[\[=<>~!@;#\\]|--hash|$)")
 _WITHOUT_PACKAGES = re.compile(r"$|--(only-binary|prefer-binary|pre|require-hashes|use-feature)\b")
@@ -47,6 +46,9 @@ _LOCAL_PATH = re.compile(r"(?!.*://)(-e|--editable|\.|[^-].*/)|.*\bfile:")
 _ARCHIVE = re.compile(r"\.(whl|zip|tgz|tar\.\w+)\b")
 _Hashes = dict[str, dict[str, str]]
 """For each normalized requirement, the text of its ``--hash`` options by their digest."""
+_GENERATED_COMMENTS = (LOCAL_NOTE, UNKNOWN_NOTE, LATEST_RELEASE, "# Only this machine has it.")
+_URL = re.compile(r"@ *([^\s#]+)")
+_LOCAL_URL = re.compile(r"@ *(?:git\+)?file:")
 
 
 def package_of(entry: str) -> str:
@@ -121,7 +123,7 @@ def pins_in(locked: str) -> list[str]:
 
 def release_pins() -> list[str]:
     """Return the dependency versions that the installed release was tested with."""
-    return pins_in((DATA / FILE).read_text(encoding="utf-8"))
+    return pins_in((DATA / REQUIREMENTS).read_text(encoding="utf-8"))
 
 
 def requirement_files(release: Sequence[str], own: Sequence[str] = (), previous: str = "") -> dict[str, str]:
@@ -134,9 +136,11 @@ def requirement_files(release: Sequence[str], own: Sequence[str] = (), previous:
     """
     replaced = set(map(package_of, own))
     earlier = _hashes_by_requirement(previous)
-    locked = [_with_hashes(entry, earlier) for entry in _locked_entries(FILE) if package_of(entry) not in replaced]
+    locked = [
+        _with_hashes(entry, earlier) for entry in _locked_entries(REQUIREMENTS) if package_of(entry) not in replaced
+    ]
     if not any(map(lacks_hash, (*release, *own))):
-        return {FILE: _join(*release, WHEELS_ONLY, *locked, *own)}
+        return {REQUIREMENTS: _join(*release, WHEELS_ONLY, *locked, *own)}
     hashed = [*locked, *filter(_has_usable_hash, own)]
     present = set(map(package_of, hashed))
     backend = [entry for entry in _locked_entries(_BUILD_LOCK) if package_of(entry) not in present]
@@ -144,7 +148,7 @@ def requirement_files(release: Sequence[str], own: Sequence[str] = (), previous:
     options = [] if any(map(lacks_hash, own)) else [WHEELS_ONLY]  # the user's package may have no wheel
     entries = (*map(_with_hash_in_url, release), *options, *locked, *own)
     return {
-        FILE: _join(*(without_hashes(entry) if _has_usable_hash(entry) else entry for entry in entries)),
+        REQUIREMENTS: _join(*(without_hashes(entry) if _has_usable_hash(entry) else entry for entry in entries)),
         HASHES: _join(_HASHES_NOTE, *indexes, *hashed, *backend),
     }
 
@@ -173,7 +177,7 @@ def unverified_entries(text: str, hashes: str = "") -> Iterator[Finding]:
     verified = {*release_pins(), *map(requirement_of, filter(_has_usable_hash, entries_in(hashes)))}
     line = 1
     for entry in entries_in(text):
-        location = Location(FILE, line)
+        location = Location(REQUIREMENTS, line)
         line += entry.count("\n")
         requirement = requirement_of(entry)
         if _has_hash_option(entry) and not _has_usable_hash(entry):
@@ -197,7 +201,7 @@ def _verification_hint(requirement: str) -> str:
     if _REPOSITORY.search(requirement):
         return "" if _COMMIT.search(requirement) else "name a full commit ID, as in git+URL@COMMIT"
     if INCLUDE_OPTION.match(requirement):
-        return f"move the lines of that file to {FILE}, with their hashes"
+        return f"move the lines of that file to {REQUIREMENTS}, with their hashes"
     if _LOCAL_PATH.match(requirement) or requirement.startswith(("-c", "--constraint")) or "#sha256=" in requirement:
         return ""
     return "add one as in docs/how-to/install.md#add-a-package"
@@ -230,11 +234,6 @@ def _archive_hash(url: str, archive: dict[str, Any]) -> str:
     return ""
 
 
-_GENERATED_COMMENTS = (LOCAL_NOTE, UNKNOWN_NOTE, LATEST_RELEASE, "# Only this machine has it.")
-_URL = re.compile(r"@ *([^\s#]+)")
-_LOCAL_URL = re.compile(r"@ *(?:git\+)?file:")
-
-
 def merge_requirements(text: str, lock: ProjectLock | None, hashes: str = "") -> tuple[dict[str, str], list[str]]:
     """Return the new text of each requirements file by its name, and notes for the user.
 
@@ -255,11 +254,13 @@ def merge_requirements(text: str, lock: ProjectLock | None, hashes: str = "") ->
         elif without_hashes(entry).strip() in generated:
             continue
         elif package in exact:
-            notes.append(f"{FILE}: your version of {package} is replaced, because this release requires another one")
+            notes.append(
+                f"{REQUIREMENTS}: your version of {package} is replaced, because this release requires another one"
+            )
         else:
             own.append(entry)
             if package in pinned:
-                notes.append(f"{FILE}: your version of {package} is kept; remove it to use the tested version")
+                notes.append(f"{REQUIREMENTS}: your version of {package} is kept; remove it to use the tested version")
     requirement = "".join(entry for entry in release if package_of(entry) == PROJECT)
     if _is_better_source(requirement, installed.version, lock):
         release = [entry for entry in release if not entry.startswith((LOCAL_NOTE, UNKNOWN_NOTE))]

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from talos_stacks.components.changes import analysis
+from talos_stacks.components.changes import analysis  # type: ignore[import-untyped] # mypy knows it as components
 
 from talos_stacks.lifecycle.inspection import effects
 from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, SCOPES, WARNING_CHECKS, docstring_summary

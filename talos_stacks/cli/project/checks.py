@@ -42,6 +42,11 @@ _TARGETS_NODES = re.compile(
     r"\.data\b|\b(?:node|cluster)\.(?:name|zone|image|address)\s*(?:[=!]=|\.|\b(?:not\s+)?in\b)"
 )
 """Matches a template that reads user data or compares a name. Other templates are empty when an option is unset."""
+_LISTED_VALUES = 3
+_ENCRYPTION_OVERHEAD = 64
+"""More than the bytes that encryption adds to a value, so that a secret's size is never overestimated."""
+_UNUSED = "is not used"
+_UNCHECKED_APPLY = re.compile(r"^[^#]*\bpipelines/run +apply\b")
 
 
 def shared_findings(findings_by_stack: Iterable[Iterable[Finding]]) -> tuple[Finding, ...]:
@@ -109,11 +114,6 @@ def _should_have_output(path: Path) -> bool:
     return path.suffix != ".j2" or _TARGETS_NODES.search(path.read_text(encoding="utf-8-sig")) is not None
 
 
-_LISTED_VALUES = 3
-_ENCRYPTION_OVERHEAD = 64
-"""More than the bytes that encryption adds to a value, so that a secret's size is never overestimated."""
-
-
 def check_config_size(file: StackFile) -> Iterator[Finding]:
     """Report a configuration that is too large for Linux. Shared files do not count, because the program reads them."""
     config = stackfile.read(file.name, file.folder, merge=False).config
@@ -142,9 +142,6 @@ def _as_passed(value: Any) -> str:
 
 def _to_json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-
-
-_UNUSED = "is not used"
 
 
 def key_errors(file: StackFile, plan: Plan | None) -> Iterator[Finding]:
@@ -199,9 +196,6 @@ def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]
     for key in file.config if plan is None or plan.is_complete else ():
         if key not in known and ":" not in key:
             yield key, nearest(key, known)
-
-
-_UNCHECKED_APPLY = re.compile(r"^[^#]*\bpipelines/run +apply\b")
 
 
 def unguarded_workflows(folder: Path) -> Iterator[Finding]:

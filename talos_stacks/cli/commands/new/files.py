@@ -11,6 +11,7 @@ from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented
 from talos_stacks.project import DATA, LOCK_FILE, PROJECT, TEMPLATE, install_packages, requirements
+from talos_stacks.project.install_packages import REQUIREMENTS
 from talos_stacks.project.lock import ProjectLock, digest
 from talos_stacks.project.managed_files import EXECUTABLES, INSTALLER, LAUNCHER
 from talos_stacks.project.manual import restore_manual, shipped_pages
@@ -63,7 +64,7 @@ def write_project(folder: Path) -> None:
     restore_manual(folder)
     for layer in ("all", "controlplane", "worker"):  # scripts write their patches there without creating the folder
         (folder / "patches" / layer).mkdir(exist_ok=True)
-    for finding in requirements.unverified_entries(files[requirements.FILE].decode()):
+    for finding in requirements.unverified_entries(files[REQUIREMENTS].decode()):
         warn(str(finding))
 
 

@@ -4,7 +4,7 @@ import argparse
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.take.guard import accepted_changes, check_secret_uses, render_stacks
+from talos_stacks.cli.commands.take.guard import take_request
 from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs, written
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -46,12 +46,7 @@ def run(options: argparse.Namespace) -> int:
     project = resolve_project(options)
     confirm(options, f"the stack files and patches in {project} will be overwritten", project.name)
     try:
-        target, request = tree_inputs(project, "HEAD"), request_inputs(project, options.request)
-        changes = accepted_changes(project, target, request)
-        trusted = render_stacks(project)
-        with written(project, filter(is_always_taken, set(target) - set(request)), changes):
-            if findings := check_secret_uses(trusted, render_stacks(project), changes):
-                raise FindingsError(findings)
+        take_request(project, options.request)
     except (CliError, FindingsError) as error:
         errors = tuple(str(error).splitlines())
         stack = options.comment_for

@@ -1,8 +1,4 @@
-"""Decide whether a job with credentials may use a pull request's files.
-
-Stack keys and templates can compute a secret's name, so each stack is rendered. That happens in the checkout itself,
-because a template could tell a copy from the project that the preview renders.
-"""
+"""Decide whether a job with credentials may use a pull request's files."""
 
 import os
 import re
@@ -10,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
-from talos_stacks.cli.commands.take.inputs import Inputs, Link, is_always_taken
+from talos_stacks.cli.commands.take.inputs import Inputs, Link, is_always_taken, request_inputs, tree_inputs, written
 from talos_stacks.engine.stack import project_name
 from talos_stacks.findings import Finding, FindingsError, Location, show
 from talos_stacks.machineconfig import Plan
@@ -25,6 +21,134 @@ from talos_stacks.topology.stackfile.document import StackDocument
 from talos_stacks.topology.stackfile.layers import parse_layer
 from talos_stacks.topology.stackfile.reading import read_clusters
 from talos_stacks.topology.stackfile.review import REVIEW_HINT, changes_needing_review
+
+_RESERVED_NAMES = frozenset(("", ".", "..", ".git"))
+_SECRET_FUNCTION = re.compile(rb"\bsecret\b")
+"""Matches every template that may call ``secret()``, also under another name."""
+Plans = Mapping[str, list[Plan]]
+"""The rendered clusters of each stack. The list is empty if the stack file has no valid cluster."""
+
+
+def take_request(project: Path, source: str) -> None:
+    """Put a request's files into the checkout, unless they need review. Raises CliError or FindingsError.
+
+    Stack keys and templates can compute a secret's name, so each stack is rendered. That happens in the checkout
+    itself, because a template could tell a copy from the project that the preview renders.
+    """
+    target, request = tree_inputs(project, "HEAD"), request_inputs(project, source)
+    changes = accepted_changes(project, target, request)
+    trusted = render_stacks(project)
+    with written(project, filter(is_always_taken, set(target) - set(request)), changes):
+        if findings := check_secret_uses(trusted, render_stacks(project), changes):
+            raise FindingsError(findings)
+
+
+def accepted_changes(project: Path, target: Inputs, request: Inputs) -> dict[str, bytes]:
+    """Return the content to write for each new or changed file. Raises FindingsError with all that needs review."""
+    changes: dict[str, bytes] = {}
+    findings: list[Finding] = []
+    review = SettingsReview(project, target, request)
+    for name in filter(is_always_taken, request):
+        content = request[name]
+        try:
+            _check_path(project, name, request)
+            if content != target.get(name):
+                changes[name] = _accepted_content(name, target.get(name), content)
+            if _is_stack_file(name):
+                path = project / name
+                findings += review.compare(name, _follow(path, target[name]), _follow(path, content))
+        except StackFileError:  # no review makes such a file valid
+            raise
+        except FindingsError as error:
+            findings += error.findings
+    findings += review.check_new_files()
+    if findings:
+        raise FindingsError(findings)
+    return changes | review.changed_files()
+
+
+def _check_path(project: Path, name: str, request: Inputs) -> None:
+    is_below_link = any(str(parent) in request for parent in PurePosixPath(name).parents)
+    if is_below_link or not _RESERVED_NAMES.isdisjoint(name.lower().split("/")):
+        raise _rejection(name, "is not a plain path in the project", "rename it")
+    if _is_stack_file(name) and is_inside(project / name, project / "patches"):
+        raise _rejection(name, "is a link into patches/, which any pull request may change", "make it a regular file")
+
+
+def _accepted_content(name: str, old: bytes | Link | None, new: bytes | Link) -> bytes:
+    if isinstance(new, Link):
+        raise _rejection(name, f"the link to {show(new.target)} needs review before a preview")
+    if not _is_stack_file(name):
+        return new
+    if not isinstance(old, bytes):
+        raise _rejection(name, "a new stack file needs review before a preview")
+    return StackDocument.parse(name, new).canonical()
+
+
+def _follow(path: Path, content: bytes | Link) -> bytes:
+    """Return a stack file's content. A link is the same in the request, so the checkout has its target."""
+    if isinstance(content, bytes):
+        return content
+    return path.read_bytes() if path.is_file() else b""
+
+
+def _is_stack_file(name: str) -> bool:
+    return name.startswith("Pulumi.")
+
+
+def _rejection(name: str, message: str, hint: str = REVIEW_HINT) -> FindingsError:
+    return FindingsError([Finding(Location(show(name)), message, hint)])
+
+
+def render_stacks(project: Path) -> Plans:
+    """Render the checkout's stacks as they are now. A stack that has only a foundation is left out."""
+    plans: dict[str, list[Plan]] = {}
+    for name in stackfile.names(project):
+        try:
+            clusters = [cluster.values for cluster in read_clusters(name, project)]
+            if clusters or "foundation" not in stackfile.read(name, project).config:
+                topologies = [load(cluster, stack=name) for cluster in clusters]
+                plans[name] = [unchecked_plan(topology, project / "patches")[0] for topology in topologies]
+        except (stackfile.StackFileError, TopologyError):
+            plans[name] = []
+    return plans
+
+
+def check_secret_uses(target: Plans, request: Plans, changes: Mapping[str, bytes]) -> list[Finding]:
+    """Report the restricted uses of secrets that the request adds. ``changes`` has its new and changed files."""
+    findings: list[Finding] = []
+    for name, plans in request.items():
+        for plan in plans:
+            findings += _new_uses(target.get(name, ()), plan)
+        if not plans:
+            findings += _unchecked_templates(name, changes)
+    return list(dict.fromkeys(findings))
+
+
+def _new_uses(target: Sequence[Plan], plan: Plan) -> Iterator[Finding]:
+    # The request may remove the node whose BMC has a secret, so the credentials of the target count too.
+    credentials = program_credentials(plan.topology).union(*(program_credentials(old.topology) for old in target))
+    trusted = {use for old in target for use in restricted_uses(old, credentials)}
+    for use in restricted_uses(plan, credentials):
+        if use in trusted:
+            continue
+        if use.secret in credentials:
+            message = f"a pull request cannot read {use.secret}, a credential that only talos-stacks needs"
+            yield Finding(use.location, message, "create a credential for the cluster, and store it under another name")
+        elif use.secret:
+            message = f"the secret {use.secret} is not in a field for secrets, which needs review before a preview"
+            yield Finding(use.location, message, REVIEW_HINT)
+        else:
+            yield Finding(use.location, "may copy a secret, which needs review before a preview", REVIEW_HINT)
+
+
+def _unchecked_templates(stack: str, changes: Mapping[str, bytes]) -> Iterator[Finding]:
+    """A program may define the cluster in code, and then renders the templates that could not be rendered here."""
+    for name, content in changes.items():
+        if name.endswith(".j2") and _SECRET_FUNCTION.search(content):
+            message = f"may read a secret, and needs review before a preview because {stack} has no valid cluster"
+            hint = "fix what `talos-stacks check` reports; if a program defines the cluster, merge this separately"
+            yield Finding(Location(show(name)), message, hint)
 
 
 @dataclass
@@ -94,121 +218,3 @@ class SettingsReview:
             raise SharedFileError("follows a link", "name its target")
         self._new[name] = content
         return content
-
-
-_RESERVED_NAMES = frozenset(("", ".", "..", ".git"))
-
-
-def accepted_changes(project: Path, target: Inputs, request: Inputs) -> dict[str, bytes]:
-    """Return the content to write for each new or changed file. Raises FindingsError with all that needs review."""
-    changes: dict[str, bytes] = {}
-    findings: list[Finding] = []
-    review = SettingsReview(project, target, request)
-    for name in filter(is_always_taken, request):
-        content = request[name]
-        try:
-            _check_path(project, name, request)
-            if content != target.get(name):
-                changes[name] = _accepted_content(name, target.get(name), content)
-            if _is_stack_file(name):
-                path = project / name
-                findings += review.compare(name, _follow(path, target[name]), _follow(path, content))
-        except StackFileError:  # no review makes such a file valid
-            raise
-        except FindingsError as error:
-            findings += error.findings
-    findings += review.check_new_files()
-    if findings:
-        raise FindingsError(findings)
-    return changes | review.changed_files()
-
-
-def _check_path(project: Path, name: str, request: Inputs) -> None:
-    is_below_link = any(str(parent) in request for parent in PurePosixPath(name).parents)
-    if is_below_link or not _RESERVED_NAMES.isdisjoint(name.lower().split("/")):
-        raise _rejection(name, "is not a plain path in the project", "rename it")
-    if _is_stack_file(name) and is_inside(project / name, project / "patches"):
-        raise _rejection(name, "is a link into patches/, which any pull request may change", "make it a regular file")
-
-
-def _accepted_content(name: str, old: bytes | Link | None, new: bytes | Link) -> bytes:
-    if isinstance(new, Link):
-        raise _rejection(name, f"the link to {show(new.target)} needs review before a preview")
-    if not _is_stack_file(name):
-        return new
-    if not isinstance(old, bytes):
-        raise _rejection(name, "a new stack file needs review before a preview")
-    return StackDocument.parse(name, new).canonical()
-
-
-def _follow(path: Path, content: bytes | Link) -> bytes:
-    """Return a stack file's content. A link is the same in the request, so the checkout has its target."""
-    if isinstance(content, bytes):
-        return content
-    return path.read_bytes() if path.is_file() else b""
-
-
-def _is_stack_file(name: str) -> bool:
-    return name.startswith("Pulumi.")
-
-
-def _rejection(name: str, message: str, hint: str = REVIEW_HINT) -> FindingsError:
-    return FindingsError([Finding(Location(show(name)), message, hint)])
-
-
-_SECRET_FUNCTION = re.compile(rb"\bsecret\b")
-"""Matches every template that may call ``secret()``, also under another name."""
-
-Plans = Mapping[str, list[Plan]]
-"""The rendered clusters of each stack. The list is empty if the stack file has no valid cluster."""
-
-
-def render_stacks(project: Path) -> Plans:
-    """Render the checkout's stacks as they are now. A stack that has only a foundation is left out."""
-    plans: dict[str, list[Plan]] = {}
-    for name in stackfile.names(project):
-        try:
-            clusters = [cluster.values for cluster in read_clusters(name, project)]
-            if clusters or "foundation" not in stackfile.read(name, project).config:
-                topologies = [load(cluster, stack=name) for cluster in clusters]
-                plans[name] = [unchecked_plan(topology, project / "patches")[0] for topology in topologies]
-        except (stackfile.StackFileError, TopologyError):
-            plans[name] = []
-    return plans
-
-
-def check_secret_uses(target: Plans, request: Plans, changes: Mapping[str, bytes]) -> list[Finding]:
-    """Report the restricted uses of secrets that the request adds. ``changes`` has its new and changed files."""
-    findings: list[Finding] = []
-    for name, plans in request.items():
-        for plan in plans:
-            findings += _new_uses(target.get(name, ()), plan)
-        if not plans:
-            findings += _unchecked_templates(name, changes)
-    return list(dict.fromkeys(findings))
-
-
-def _new_uses(target: Sequence[Plan], plan: Plan) -> Iterator[Finding]:
-    # The request may remove the node whose BMC has a secret, so the credentials of the target count too.
-    credentials = program_credentials(plan.topology).union(*(program_credentials(old.topology) for old in target))
-    trusted = {use for old in target for use in restricted_uses(old, credentials)}
-    for use in restricted_uses(plan, credentials):
-        if use in trusted:
-            continue
-        if use.secret in credentials:
-            message = f"a pull request cannot read {use.secret}, a credential that only talos-stacks needs"
-            yield Finding(use.location, message, "create a credential for the cluster, and store it under another name")
-        elif use.secret:
-            message = f"the secret {use.secret} is not in a field for secrets, which needs review before a preview"
-            yield Finding(use.location, message, REVIEW_HINT)
-        else:
-            yield Finding(use.location, "may copy a secret, which needs review before a preview", REVIEW_HINT)
-
-
-def _unchecked_templates(stack: str, changes: Mapping[str, bytes]) -> Iterator[Finding]:
-    """A program may define the cluster in code, and then renders the templates that could not be rendered here."""
-    for name, content in changes.items():
-        if name.endswith(".j2") and _SECRET_FUNCTION.search(content):
-            message = f"may read a secret, and needs review before a preview because {stack} has no valid cluster"
-            hint = "fix what `talos-stacks check` reports; if a program defines the cluster, merge this separately"
-            yield Finding(Location(show(name)), message, hint)

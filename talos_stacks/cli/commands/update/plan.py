@@ -1,13 +1,4 @@
-"""Plan and apply an update: which files change, in which order, and what that does to the machine configs.
-
-| In the project | Result |
-| --- | --- |
-| An unmodified copy, of any release | Deleted, so that the built-in patch applies |
-| A modified copy | Kept as an override |
-| A renamed or moved copy | Kept, and the built-in patch is disabled |
-| No copy, although the project's release had the patch | The built-in patch is disabled |
-| No copy, because the patch is newer than the project | The built-in patch applies |
-"""
+"""Plan and apply an update: which files change, in which order, and what that does to the machine configs."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -64,54 +55,6 @@ You can delete this file once every user and CI runner has done so.
 """
 
 
-def plan_patch_copies(project: Path, lock: ProjectLock | None) -> Changes:
-    """Return the changes in patches/."""
-    root = project / "patches"
-    copies = {project_path(source): content for source, content in unmodified_copies(root, lock)}
-    removed = {name: content for name, content in copies.items() if not is_linked(project, name)}
-    changes = Changes([FileChange(name, content, None) for name, content in removed.items()])
-    if uses_built_in_patches(root, lock):
-        return changes
-    files = {path.relative_to(project).as_posix(): path for path in sorted(root.rglob("*")) if path.is_file()}
-    present = {patch_id(name): name for name in files}
-    for source in _deleted_patches(files):
-        if patch_id(project_path(source)) not in present:
-            changes.files.append(FileChange(project_path(source) + DISABLED, None, _DISABLED_TEXT))
-            changes.notes.append(
-                f"the project has no copy of {project_path(source)}, so that built-in patch is disabled"
-            )
-    for source, path in built_in_patches().items():
-        name = present.get(patch_id(project_path(source)))
-        if name and name not in removed and not name.endswith(DISABLED):
-            changes.notes.append(f"{name} is kept and overrides the built-in patch; compare it with {path}")
-    if project_path(VERSION_GUARD) not in files:
-        changes.files.append(FileChange(project_path(VERSION_GUARD), None, _GUARD_TEXT))
-    return changes
-
-
-def _deleted_patches(files: dict[str, Path]) -> Iterator[str]:
-    """Yield the built-in patches that the project's release had, or may have had.
-
-    The unmodified files date the project. In doubt a patch counts as known to the project, because disabling it keeps
-    the machine configs as they are.
-    """
-    history = {name: versions for name, versions in file_history().files.items() if name.startswith(project_path(""))}
-    digests = {digest(path.read_bytes()) for path in files.values()}
-    spans = [span for versions in history.values() for version, span in versions.items() if version in digests]
-    known = {version for versions in history.values() for version in versions}
-    if not spans or digests & (set(built_in_digests().values()) - known):  # undated, or copied from this release
-        yield from built_in_patches()
-        return
-    latest = max(max(first for first, _ in spans), min(last for _, last in spans))
-    existing = {
-        patch_id(name)
-        for name, versions in history.items()
-        if is_built_in_path(name.removeprefix(project_path("")))
-        and any(first <= latest for first, _ in versions.values())
-    }
-    yield from (source for source in built_in_patches() if patch_id(project_path(source)) in existing)
-
-
 @dataclass(frozen=True)
 class UpdatePlan:
     """Everything that an update does."""
@@ -139,7 +82,7 @@ def plan_update(project: Path) -> UpdatePlan:
     _reject_checkout(project)
     release, old_lock, root = project_files(), read_lock(project), project / "patches"
     lock = release_lock(release)
-    managed, patches = plan_managed_files(project, release, old_lock), plan_patch_copies(project, old_lock)
+    managed, patches = plan_managed_files(project, release, old_lock), _plan_patch_copies(project, old_lock)
     before = Sources(root)
     changed_built_ins = changed_since(old_lock) if before.inherits else []
     converting = replace(lock, obsolete_patches=[_source(change) for change in patches.files if change.new is None])
@@ -230,3 +173,60 @@ def _version_notes(project: Path, old: ProjectLock | None, new: ProjectLock) -> 
             " because a release cannot use the labs of another"
         )
     return notes
+
+
+def _plan_patch_copies(project: Path, lock: ProjectLock | None) -> Changes:
+    """Return the changes that replace a project's copies of the built-in patches by the patches in the package.
+
+    | In the project | Result |
+    | --- | --- |
+    | An unmodified copy, of any release | Deleted, so that the built-in patch applies |
+    | A modified copy | Kept as an override |
+    | A renamed or moved copy | Kept, and the built-in patch is disabled |
+    | No copy, although the project's release had the patch | The built-in patch is disabled |
+    | No copy, because the patch is newer than the project | The built-in patch applies |
+    """
+    root = project / "patches"
+    copies = {project_path(source): content for source, content in unmodified_copies(root, lock)}
+    removed = {name: content for name, content in copies.items() if not is_linked(project, name)}
+    changes = Changes([FileChange(name, content, None) for name, content in removed.items()])
+    if uses_built_in_patches(root, lock):
+        return changes
+    files = {path.relative_to(project).as_posix(): path for path in sorted(root.rglob("*")) if path.is_file()}
+    present = {patch_id(name): name for name in files}
+    for source in _deleted_patches(files):
+        if patch_id(project_path(source)) not in present:
+            changes.files.append(FileChange(project_path(source) + DISABLED, None, _DISABLED_TEXT))
+            changes.notes.append(
+                f"the project has no copy of {project_path(source)}, so that built-in patch is disabled"
+            )
+    for source, path in built_in_patches().items():
+        name = present.get(patch_id(project_path(source)))
+        if name and name not in removed and not name.endswith(DISABLED):
+            changes.notes.append(f"{name} is kept and overrides the built-in patch; compare it with {path}")
+    if project_path(VERSION_GUARD) not in files:
+        changes.files.append(FileChange(project_path(VERSION_GUARD), None, _GUARD_TEXT))
+    return changes
+
+
+def _deleted_patches(files: dict[str, Path]) -> Iterator[str]:
+    """Yield the built-in patches that the project's release had, or may have had.
+
+    The unmodified files date the project. In doubt a patch counts as known to the project, because disabling it keeps
+    the machine configs as they are.
+    """
+    history = {name: versions for name, versions in file_history().files.items() if name.startswith(project_path(""))}
+    digests = {digest(path.read_bytes()) for path in files.values()}
+    spans = [span for versions in history.values() for version, span in versions.items() if version in digests]
+    known = {version for versions in history.values() for version in versions}
+    if not spans or digests & (set(built_in_digests().values()) - known):  # undated, or copied from this release
+        yield from built_in_patches()
+        return
+    latest = max(max(first for first, _ in spans), min(last for _, last in spans))
+    existing = {
+        patch_id(name)
+        for name, versions in history.items()
+        if is_built_in_path(name.removeprefix(project_path("")))
+        and any(first <= latest for first, _ in versions.values())
+    }
+    yield from (source for source in built_in_patches() if patch_id(project_path(source)) in existing)
