@@ -229,9 +229,7 @@ schema: setup ## regenerate docs/stack.schema.json and topology/inputs.py after 
 
 .PHONY: man
 man: setup ## regenerate the man page after a change to a command's options
-	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(BIN)/argparse-manpage --module talos_stacks.cli.main --function parser --prog talos-stacks \
-		--project-name talos-stacks --manual-title talos-stacks --description "Talos Linux clusters, from one stack file each" \
-		--format single-commands-section --output docs/talos-stacks.1
+	@$(BIN)/python -m tools.docs.man_page
 
 .PHONY: screenshot
 screenshot: setup ## regenerate the screenshot of the rehearsal report in docs/; needs chromium

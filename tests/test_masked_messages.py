@@ -1,6 +1,5 @@
 """Messages that are cut, split or written past the masked streams have lost their secrets before that."""
 
-import argparse
 import io
 import json
 from pathlib import Path
@@ -10,10 +9,11 @@ import pytest
 import sushy
 from celpy.evaluation import CELEvalError, Evaluator
 
-from talos_stacks.cli.commands.import_.common import import_machines
+from talos_stacks.cli.commands.import_.common import ImportOptions, import_machines
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.clients.redfish import Redfish, RedfishError
 from talos_stacks.core.cel import Expression, ExpressionError
+from talos_stacks.core.environment import StackName
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.masking import MASK, add_secrets
 from talos_stacks.engine.ports import port_keeper
@@ -98,7 +98,7 @@ def test_error_of_an_imported_projects_tool_loses_the_machine_secrets(tmp_path, 
 def import_with_secret(folder, output):
     (folder / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
     (folder / "talos-stacks.json").write_text("{}")
-    options = argparse.Namespace(name="new", project=folder, out=None, output=output, plaintext=[])
+    options = ImportOptions(stack_name=StackName("new"), project=folder, output=output)
     machine = Machine("cp.yaml", parse_configuration(configurations(ExampleCluster())["cp-1"]))
     unused = Finding(Location("a.yaml"), f"has {SHORT}", "remove it")
     import_machines(options, [machine], SourceSecrets([("own", SHORT)]), [unused])

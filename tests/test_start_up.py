@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from talos_stacks.cli.usage import SUMMARIES
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow
@@ -12,7 +13,7 @@ pytestmark = pytest.mark.slow
 SLOW = {"cryptography", "grpc", "grpclib", "httpx", "jinja2", "obstore", "pulumi", "pydantic", "ruamel", "yaml"}
 SLOW |= {"pulumi_openstack", "pulumi_proxmoxve", "pulumiverse_scaleway", "pulumiverse_talos", "rich"}
 RENDERING = {"cryptography", "jinja2", "pydantic", "yaml"}
-COMMAND = "from talos_stacks.cli.main import import_commands; import_commands([{!r}])"
+COMMAND = "from talos_stacks.cli.main import import_command; import_command({!r})"
 ENTRY_POINTS = {
     "library": ("import talos_stacks", set()),
     "talos-stacks --version": (COMMAND.format("--version"), set()),
@@ -50,8 +51,8 @@ def test_help_and_typing_errors_import_no_command(arguments):
     assert SLOW.isdisjoint(modules.split())
 
 
-def test_building_every_parser_does_not_import_the_simulator() -> None:
-    code = "from talos_stacks.cli.main import parser; parser(); import sys; print(*sys.modules)"
+def test_loading_every_command_does_not_import_the_simulator() -> None:
+    code = "; ".join([*map(COMMAND.format, SUMMARIES), "import sys; print(*sys.modules)"])
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     assert "talos_stacks.cli.commands.rehearse" in modules and "talos_stacks.simulator" not in modules
 

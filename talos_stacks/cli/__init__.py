@@ -1,5 +1,6 @@
 """The ``talos-stacks`` command: create, validate, inspect, operate and migrate clusters.
 
-``command_table`` lists the ``commands``, and ``main`` imports only the one that runs. They share ``options`` (common
-flags), ``project`` (its files), ``deployed`` (the Pulumi state and the nodes), ``configs`` (renderings) and ``output``.
+``usage`` lists the ``commands``, and ``main`` imports only the one that runs. A command declares its arguments with
+``decorators``, and gets the shared ones as ``options``. The commands also share ``project`` (its files), ``deployed``
+(the Pulumi state and the nodes), ``configs`` (renderings) and ``output``.
 """

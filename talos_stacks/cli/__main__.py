@@ -13,7 +13,8 @@ def main() -> int:
 def _load() -> entrypoint.Command:
     from talos_stacks.cli import main
 
-    main.import_commands(sys.argv[1:])
+    if sys.argv[1:]:
+        main.import_command(sys.argv[1])
     return main.main
 
 

@@ -1,14 +1,14 @@
 """What ``talos-stacks rehearse`` and ``talos-stacks lab`` do. Their arguments are in ``cli.commands``."""
 
-import argparse
 import os
 import re
 import shlex
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.options import project_folder, selected_stack_ref
+from talos_stacks.cli.options import Options, project_folder, selected_stack_ref
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.tools import ToolError
@@ -31,17 +31,25 @@ USER_ERRORS = (LabError, StackError, ToolError, NamespaceError, control.ControlE
 """Errors that are printed without a traceback."""
 
 
-def run_in_project(options: argparse.Namespace) -> int:
+@dataclass(frozen=True)
+class Selection:
+    """The lab that a command is for. ``stack`` is empty for all labs, and ``home`` has the folder of each."""
+
+    stack: str
+    project: Path
+    home: Path
+
+
+def run_in_project(action: str, options: Options, arguments: Mapping[str, object]) -> int:
     """Select the project and the stack as every command does, and run the action. Raises CliError."""
     if options.all and options.stack:
         raise CliError(f"--all selects every lab; remove it or --stack {options.stack}")
-    options.stack = None if options.all else selected_stack_ref(options).name
-    options.project = project_folder(options).resolve()
-    if options.stack and not STACK_NAME.fullmatch(options.stack):
-        raise CliError(f"{options.stack!r} is not a valid stack name")
+    stack = "" if options.all else selected_stack_ref(options).name
+    project = project_folder(options).resolve()
+    if stack and not STACK_NAME.fullmatch(stack):
+        raise CliError(f"{stack!r} is not a valid stack name")
     try:
-        options.home = settings.home(options.project)
-        return HANDLERS[options.action](options)
+        return HANDLERS[action](Selection(stack, project, settings.home(project)), **arguments)
     except USER_ERRORS as error:
         raise CliError(str(error)) from error
 
@@ -51,28 +59,28 @@ def _print(line: str) -> None:
     sys.stdout.flush()
 
 
-def _compatible_lab(options: argparse.Namespace) -> Run:
+def _compatible_lab(lab: Selection) -> Run:
     """Return the named lab, running or not. Raises LabError if another version started it."""
-    run = Run(options.stack, options.home)
+    run = Run(lab.stack, lab.home)
     if error := lifecycle.version_error(run):
         raise LabError(error)
     return run
 
 
-def _lab_and_stack(options: argparse.Namespace) -> tuple[Run, StackFile]:
+def _lab_and_stack(lab: Selection) -> tuple[Run, StackFile]:
     """Validate the LAB_* variables, and return the named lab with its stack file."""
     settings.check()
-    restore_environment(options.project)
-    restore_manual(options.project)
-    return _compatible_lab(options), read(options.stack, options.project.resolve())
+    restore_environment(lab.project)
+    restore_manual(lab.project)
+    return _compatible_lab(lab), read(lab.stack, lab.project.resolve())
 
 
-def _running_lab(options: argparse.Namespace) -> Run:
+def _running_lab(lab: Selection) -> Run:
     """Return the named lab. Raises LabError if it is not running, and StackError if there is no such stack."""
-    run = _compatible_lab(options)
+    run = _compatible_lab(lab)
     if not lifecycle.is_running(run):
         lifecycle.reject_crashed(run)
-        path_of(run.stack, options.project)
+        path_of(run.stack, lab.project)
         raise LabError(f"{run} is not running; start it with `talos-stacks rehearse --stack {run.stack}`")
     return run
 
@@ -83,50 +91,43 @@ def _all_labs(home: Path) -> list[Run]:
     return [Run(folder.name, home) for folder in folders if folder.is_dir() and STACK_NAME.fullmatch(folder.name)]
 
 
-def _start(options: argparse.Namespace) -> int:
-    lifecycle.start(*_lab_and_stack(options), _print)
+def _start(lab: Selection) -> int:
+    lifecycle.start(*_lab_and_stack(lab), _print)
     return 0
 
 
-def _add(options: argparse.Namespace) -> int:
-    run, stack = _lab_and_stack(options)
-    guests = [read(name, stack.path.parent) for name in options.guests]
+def _add(lab: Selection, guests: Sequence[str]) -> int:
+    run, stack = _lab_and_stack(lab)
+    files = [read(name, stack.path.parent) for name in guests]
     lifecycle.start(run, stack, _print)
-    lifecycle.add_guests(run, stack, guests, _print)
+    lifecycle.add_guests(run, stack, files, _print)
     return 0
 
 
-def _rehearse(options: argparse.Namespace) -> int:
-    with hints_for_lab(options.stack, options.project):
-        return _deploy(options)
+def _rehearse(lab: Selection, from_rev: str, snapshot: str | None, identity: Path | None, verbose: bool) -> int:
+    with hints_for_lab(lab.stack, lab.project):
+        if snapshot is None:
+            if identity:
+                raise LabError("--identity decrypts a snapshot; add --snapshot FILE, or remove --identity")
+            return bringup.up(*_lab_and_stack(lab), _print, target=from_rev, verbose=verbose)
+        if from_rev:
+            raise LabError("--snapshot creates the cluster from the working tree; remove --from-rev")
+        return rehearse_restore(*_lab_and_stack(lab), snapshot, identity, _print, verbose=verbose)
 
 
-def _deploy(options: argparse.Namespace) -> int:
-    if options.snapshot is None:
-        if options.identity:
-            raise LabError("--identity decrypts a snapshot; add --snapshot FILE, or remove --identity")
-        return bringup.up(*_lab_and_stack(options), _print, target=options.from_rev, verbose=options.verbose)
-    if options.from_rev:
-        raise LabError("--snapshot creates the cluster from the working tree; remove --from-rev")
-    return rehearse_restore(
-        *_lab_and_stack(options), options.snapshot, options.identity, _print, verbose=options.verbose
-    )
-
-
-def _run(options: argparse.Namespace) -> int:
+def _run(lab: Selection, command: Sequence[str]) -> int:
     """Run a command in the lab, starting the lab if necessary."""
-    command = options.words[1:] if options.words[:1] == ["--"] else options.words
     if not command:
         raise LabError("missing command; put it after --, as in `talos-stacks lab run -- talos-stacks up`")
-    if command[1:2] == ["--"] and command[0] in stack_names(options.project):
+    if "--" in command[1:2] and command[0] in stack_names(lab.project):
         raise LabError(f"name the stack with --stack: talos-stacks lab run --stack {shlex.join(command)}")
-    run = _compatible_lab(options)
+    run = _compatible_lab(lab)
     if lifecycle.is_running(run):
         _apply_variables(run)
     else:
         lifecycle.reject_crashed(run)
-        _start(options)
-    with current_credentials(run), hints_for_lab(run.stack, options.project):
+        _start(lab)
+    with current_credentials(run), hints_for_lab(run.stack, lab.project):
         code = execute(run, command)
     is_recovery = re.search(r"talos-stacks recover\b", " ".join(command))
     # A failed `recover` has said itself what to do next.
@@ -135,11 +136,11 @@ def _run(options: argparse.Namespace) -> int:
     return code
 
 
-def _shell(options: argparse.Namespace) -> int:
-    run = _running_lab(options)
+def _shell(lab: Selection) -> int:
+    run = _running_lab(lab)
     _apply_variables(run)
     _print(f"==> this shell runs in {run}, with {join_names(report.available_commands())}; type exit to leave")
-    with current_credentials(run), hints_for_lab(run.stack, options.project):
+    with current_credentials(run), hints_for_lab(run.stack, lab.project):
         return execute(run, [os.environ.get("SHELL") or "/bin/sh"])
 
 
@@ -150,10 +151,10 @@ def _apply_variables(run: Run) -> None:
         lifecycle.choose_health_checks(run, read(run.stack, Path(run.settings()["root"])))
 
 
-def _status(options: argparse.Namespace) -> int:
+def _status(lab: Selection) -> int:
     """Return 1 if an invariant was violated, or if a lab crashed or was started by another version."""
     errors, running = [], []
-    for run in [_running_lab(options)] if options.stack else _all_labs(options.home):
+    for run in [_running_lab(lab)] if lab.stack else _all_labs(lab.home):
         if error := lifecycle.version_error(run):
             errors.append(error)
         elif lifecycle.is_running(run):
@@ -172,28 +173,28 @@ def _status(options: argparse.Namespace) -> int:
     return 1 if failed else 0
 
 
-def _down(options: argparse.Namespace) -> int:
+def _down(lab: Selection, keep: bool) -> int:
     """Stop one lab or all of them. A lab that is not running is no error, but an unknown stack is."""
-    for run in [Run(options.stack, options.home)] if options.stack else _all_labs(options.home):
-        if lifecycle.stop(run, _print, options.keep):
-            _print(f"==> stopped {run}" + (f"; kept {run.folder}" if options.keep else ""))
-        elif options.stack:
-            path_of(run.stack, options.project)
+    for run in [Run(lab.stack, lab.home)] if lab.stack else _all_labs(lab.home):
+        if lifecycle.stop(run, _print, keep):
+            _print(f"==> stopped {run}" + (f"; kept {run.folder}" if keep else ""))
+        elif lab.stack:
+            path_of(run.stack, lab.project)
             _print(f"{run} is not running")
     return 0
 
 
-def _fault(options: argparse.Namespace) -> int:
-    run = _running_lab(options)
-    if options.clear:
-        if options.arguments:
-            raise LabError(f"--clear takes no arguments; remove {' '.join(options.arguments)}")
-        _print(report.format_faults(*control.clear_fault(options.machine, options.fault, at=run.socket)))
+def _fault(lab: Selection, machine: str, fault: str, values: Sequence[str], clear: bool) -> int:
+    run = _running_lab(lab)
+    if clear:
+        if values:
+            raise LabError(f"--clear takes no arguments; remove {' '.join(values)}")
+        _print(report.format_faults(*control.clear_fault(machine, fault, at=run.socket)))
         return 0
-    arguments = dict(map(_parse_fault_argument, options.arguments))
-    if len(arguments) < len(options.arguments):
-        raise LabError(f"{' '.join(options.arguments)}: duplicate argument; pass each one only once")
-    _print(report.format_faults(*control.inject_fault(options.machine, options.fault, arguments, at=run.socket)))
+    arguments = dict(map(_parse_fault_argument, values))
+    if len(arguments) < len(values):
+        raise LabError(f"{' '.join(values)}: duplicate argument; pass each one only once")
+    _print(report.format_faults(*control.inject_fault(machine, fault, arguments, at=run.socket)))
     return 0
 
 
@@ -206,33 +207,33 @@ def _parse_fault_argument(text: str) -> tuple[str, float]:
         raise LabError(f"{text}: expected KEY=NUMBER, such as every=3") from error
 
 
-def _power(options: argparse.Namespace) -> int:
-    _print(report.format_machine(control.set_power(options.machine, options.state, at=_running_lab(options).socket)))
+def _power(lab: Selection, machine: str, state: str) -> int:
+    _print(report.format_machine(control.set_power(machine, state, at=_running_lab(lab).socket)))
     return 0
 
 
-def _host(options: argparse.Namespace) -> int:
+def _host(lab: Selection, host: str, state: str) -> int:
     from talos_stacks.simulator.lab import proxmox  # imports the fake provider
 
-    run = _running_lab(options)
-    _print(proxmox.set_state(run, read(run.stack, options.project), options.host, options.state))
+    run = _running_lab(lab)
+    _print(proxmox.set_state(run, read(run.stack, lab.project), host, state))
     return 0
 
 
-def _migrate(options: argparse.Namespace) -> int:
+def _migrate(lab: Selection, node: str, host: str) -> int:
     from talos_stacks.simulator.lab import proxmox  # imports the fake provider
 
-    run = _running_lab(options)
-    _print(proxmox.migrate(run, read(run.stack, options.project), options.node, options.host))
+    run = _running_lab(lab)
+    _print(proxmox.migrate(run, read(run.stack, lab.project), node, host))
     return 0
 
 
-def _join(options: argparse.Namespace) -> int:
-    _print(report.format_machine(control.join(options.machine, at=_running_lab(options).socket)))
+def _join(lab: Selection, machine: str) -> int:
+    _print(report.format_machine(control.join(machine, at=_running_lab(lab).socket)))
     return 0
 
 
-HANDLERS: Mapping[str, Callable[[argparse.Namespace], int]] = {
+HANDLERS: Mapping[str, Callable[..., int]] = {
     "rehearse": _rehearse,
     "start": _start,
     "add": _add,
@@ -246,4 +247,4 @@ HANDLERS: Mapping[str, Callable[[argparse.Namespace], int]] = {
     "join": _join,
     "down": _down,
 }
-"""The function of each action. Besides its arguments, it gets ``project``, ``home`` and ``stack``, or None for all."""
+"""The function of each action. It gets the ``Selection``, and the arguments of its command by name."""

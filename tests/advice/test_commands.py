@@ -1,21 +1,18 @@
 """Every command in a message parses, and addresses the stack and the lab that the message is about."""
 
-import io
 import re
 import shlex
 from collections.abc import Iterator
-from contextlib import redirect_stderr, redirect_stdout, suppress
-from functools import cache
 
+import click
 import pytest
 
-from talos_stacks.cli import main
-from talos_stacks.cli.options import SINGLE_STACK
+from talos_stacks.cli.decorators import SINGLE_STACK
 from talos_stacks.core.console.hints import STACK_COMMANDS, address_hints, hints_for
 from talos_stacks.core.environment import use_organization
 from talos_stacks.core.internal_variables import LAB_PREFIX
 from tests.advice.collection import VALUE, Text, guide_steps, messages
-from tools.docs.help_text import subcommands
+from tests.cli.parsers import leaf_commands, parse, usage_error
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +29,6 @@ DELETES_CONTAINER = re.compile(
     r"delete (?:their Services and |the |this |that )?(?:crds?|namespaces?|pvc?|persistentvolume\w*)\b", re.IGNORECASE
 )
 NAMES_DATA = re.compile(r"deletes (?:every|the volumes' data)")
-parser = cache(main.parser)
 
 
 def hints() -> Iterator[tuple[Text, str]]:
@@ -50,13 +46,16 @@ def own_words(command: str) -> list[str]:
 
 def parse_error(words: list[str]) -> str:
     """Return why a command does not parse. A message may mention a command without its arguments."""
-    with redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()) as errors, suppress(SystemExit):
-        options, unknown = parser().parse_known_args(words)
-        if "pulumi_options" in options:
-            unknown = [word for word in unknown if word.startswith("-") and word not in ("--replace", "--exclude")]
-        errors.write(" ".join(word for word in unknown if word != VALUE))
-    is_mention = re.search(r"arguments are required|expected one argument|'[A-Z]+'", errors.getvalue())
-    return "" if is_mention else errors.getvalue()
+    error = usage_error(words)
+    if error and re.search(rf"extra arguments \(({VALUE} ?)+\)|Unexpected argument '{VALUE}'", error.format_message()):
+        last = max(index for index, word in enumerate(words) if word == VALUE)
+        return parse_error([*words[:last], *words[last + 1 :]])  # It stands for options.
+    if error is None:
+        passed_on = parse(words).params["pulumi_options"] if words[0] == "up" and "--help" not in words else ()
+        return " ".join(word for word in passed_on if word.startswith("-") and word not in ("--replace", "--exclude"))
+    is_incomplete = isinstance(error, click.MissingParameter | click.exceptions.NoArgsIsHelpError)
+    is_mention = re.search(r"requires an argument|(?<!for )'[A-Z]+'", error.format_message())
+    return "" if is_incomplete or is_mention else error.format_message()
 
 
 def test_commands_parse():
@@ -71,14 +70,12 @@ def test_invalid_command_is_detected(command):
 
 
 def test_every_command_for_one_stack_is_known():
-    def walk(command, words):
-        for name, (_, child) in subcommands(command).items():
-            yield from walk(child, [*words, name])
-        option = command._option_string_actions.get("--stack")
-        if option and SINGLE_STACK in option.help and words[0] not in ("lab", "rehearse"):
-            yield " ".join(words)
-
-    assert [command for command in walk(parser(), []) if not command.startswith(STACK_COMMANDS)] == []
+    for_one_stack = [
+        name
+        for name, command in leaf_commands().items()
+        if any(SINGLE_STACK in param.help for param in command.params) and not name.startswith(("lab", "rehearse"))
+    ]
+    assert for_one_stack and [name for name in for_one_stack if not name.startswith(STACK_COMMANDS)] == []
 
 
 def test_commands_name_the_stack_and_its_organization():

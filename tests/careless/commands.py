@@ -1,7 +1,6 @@
 """The commands of the matrix, and the reason why each other command of the parser is not in it."""
 
-import argparse
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Flag, auto
 
@@ -73,16 +72,6 @@ class Command:
     @property
     def named(self) -> set[tuple[str, str]]:
         return {self.cluster.disk_of(machine, disk) for machine, disk in self.erases}
-
-
-def leaf_parsers(parser: argparse.ArgumentParser, *path: str) -> Iterator[tuple[str, argparse.ArgumentParser]]:
-    """Yield each command that has no subcommands, with its parser."""
-    groups = [action for action in parser._actions if isinstance(action, argparse._SubParsersAction)]
-    if not groups:
-        yield " ".join(path), parser
-    for group in groups:
-        for name, child in group.choices.items():
-            yield from leaf_parsers(child, *path, name)
 
 
 def add_patch(trial: Trial, node: str) -> None:

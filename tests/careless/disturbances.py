@@ -7,12 +7,12 @@ from functools import cache
 
 import pyrage
 
-from talos_stacks.cli.main import parser
 from talos_stacks.simulator import control
 from tests.careless import talos_calls
 from tests.careless.clusters import COPY, FREE_ADDRESS, SMALL, TRIO, Cluster, Json
-from tests.careless.commands import Command, Trait, add_patch, leaf_parsers
+from tests.careless.commands import Command, Trait, add_patch
 from tests.careless.trial import Trial
+from tests.cli.parsers import leaf_commands
 
 Rule = Callable[[Command], bool]
 _SHORT_TIMEOUT = 10
@@ -47,7 +47,7 @@ def _no_command(_: Command) -> bool:
 
 @cache
 def _commands_with_talosconfig() -> tuple[str, ...]:
-    return tuple(f"{name} " for name, it in leaf_parsers(parser()) if "--talosconfig" in it._option_string_actions)
+    return tuple(f"{name} " for name, it in leaf_commands().items() if "--talosconfig" in it.option_names)
 
 
 def _takes_talosconfig(command: Command) -> bool:

@@ -1,12 +1,12 @@
 """The matrix has every command that changes something, and every disturbance meets a command."""
 
-from talos_stacks.cli.main import parser
-from tests.careless.commands import COMMANDS, LEFT_OUT, leaf_parsers
+from tests.careless.commands import COMMANDS, LEFT_OUT
 from tests.careless.disturbances import DISTURBANCES
+from tests.cli.parsers import leaf_commands
 
 
 def test_every_command_of_the_parser_is_in_the_matrix_or_left_out_for_a_reason():
-    names = [name for name, _ in leaf_parsers(parser())]
+    names = list(leaf_commands())
     crossed = [name for name in names if any(command.line.startswith(f"{name} ") for command in COMMANDS)]
     left_out = [name for group in LEFT_OUT.values() for name in group]
     assert sorted(crossed + left_out) == sorted(names), "classify the command in tests/careless/commands.py"

@@ -50,10 +50,7 @@ def run(capsys: pytest.CaptureFixture[str]) -> Run:
     """Run a command; return its exit code, stdout and stderr."""
 
     def command(*arguments: str) -> tuple[int, str, str]:
-        try:
-            code = main(arguments)
-        except SystemExit as exited:
-            code = int(exited.code or 0)
+        code = main(arguments)
         captured = capsys.readouterr()
         assert "Traceback" not in captured.err
         return code, captured.out, captured.err

@@ -70,10 +70,9 @@ def test_rejected_copy_gets_no_credentials_for_the_original(capsys, monkeypatch)
 
 
 def test_nothing_is_issued_without_a_role(capsys):
-    with pytest.raises(SystemExit):
-        main(["access", "--stack", "homelab"])
+    assert main(["access", "--stack", "homelab"]) == 1
     out, err = capsys.readouterr()
-    assert "required: --role" in err and (out, audit_entries()) == ("", [])
+    assert "Missing option '--role'" in err and (out, audit_entries()) == ("", [])
 
 
 def test_default_lifetime_is_eight_hours(capsys: pytest.CaptureFixture[str]) -> None:
@@ -178,15 +177,13 @@ def test_lifetime_accepts_minutes_hours_and_days(text: str, span: timedelta) -> 
     ],
 )
 def test_invalid_lifetime_is_rejected(text: str, message: str, capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit):
-        main([*READER, f"--lifetime={text}"])
+    assert main([*READER, f"--lifetime={text}"]) == 1
     assert message in capsys.readouterr().err
 
 
 def test_unknown_role_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit):
-        main(["access", "--role", "os:root"])
-    assert "invalid choice: 'os:root'" in capsys.readouterr().err
+    assert main(["access", "--role", "os:root"]) == 1
+    assert "'os:root' is not one of" in capsys.readouterr().err
 
 
 def test_nameless_account_requires_the_user_option(

@@ -1,13 +1,14 @@
 """Shell completion, tested in a real Bash, and the man page."""
 
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.command_table import COMMANDS
-from talos_stacks.cli.main import parser
-from tests.cli.support import ROOT, Run
+from tests.cli.parsers import leaf_commands
+from tests.cli.support import Run
+from tools.docs import man_page
 
 
 @pytest.mark.parametrize(
@@ -26,15 +27,19 @@ def test_bash_completes_commands_stacks_and_options(
 ) -> None:
     code, script, _ = run("completion", "bash")
     assert code == 0
-    variables = f"COMP_WORDS=({' '.join(typed)}); COMP_CWORD={len(typed) - 1}; COMP_LINE='{' '.join(typed)}'"
-    shell = ["bash", "-c", f'{script}\n{variables}\n_shtab_talos_stacks\nprintf "%s\\n" "${{COMPREPLY[@]}}"']
+    variables = f"COMP_WORDS=({' '.join(typed)}); COMP_CWORD={len(typed) - 1}"
+    program = Path(sys.executable).with_name("talos-stacks")
+    shell = [
+        "bash",
+        "-c",
+        f'{script}\n{variables}\n_talos_stacks_completion {program}\nprintf "%s\\n" "${{COMPREPLY[@]}}"',
+    ]
     assert subprocess.run(shell, cwd=checkout, capture_output=True, text=True).stdout.splitlines() == completed
 
 
-def test_man_page_has_every_command_and_option() -> None:
-    page = (ROOT / "docs/talos-stacks.1").read_text().replace("\\-", "-")
-    assert [name for name in COMMANDS if f"talos-stacks {name}" not in page] == []
-    (commands,) = (action for action in parser()._actions if action.dest == "command")
-    assert isinstance(commands.choices, dict)
-    options = {option for subparser in commands.choices.values() for option in subparser._option_string_actions}
-    assert sorted(option for option in options if option not in page) == [], "make man"
+def test_man_page_is_current_and_has_every_command_and_option() -> None:
+    assert man_page.FILE.read_text() == man_page.page_text(), "run `make man`"
+    page = man_page.page_text().replace("\\-", "-")
+    for name, command in leaf_commands().items():
+        section = page.partition(f".SS talos-stacks {name}\n")[2].partition("\n.SS ")[0]
+        assert section and [option for option in command.option_names if option not in section] == [], name

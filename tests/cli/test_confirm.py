@@ -1,13 +1,13 @@
 """Only the exact name confirms. These commands change files; those that change machines have tests of their own."""
 
 import io
-from argparse import Namespace
 
 import pytest
 
 from talos_stacks.cli.commands import raise_contract, update
 from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.plan import UpdatePlan
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.errors import CliError
@@ -25,7 +25,7 @@ from tests.projects import read_files
 def test_answer_that_only_resembles_the_name_declines(monkeypatch, answer):
     monkeypatch.setattr("sys.stdin", Keyboard(f"{answer}\n"))
     with pytest.raises(CliError):
-        confirm(Namespace(yes=False), "w-1 is erased", "prod")
+        confirm(Options(), "w-1 is erased", "prod")
 
 
 def test_description_and_question_are_visible_before_the_answer_is_read(monkeypatch):
@@ -33,7 +33,7 @@ def test_description_and_question_are_visible_before_the_answer_is_read(monkeypa
     shown = []
     monkeypatch.setattr("sys.stderr", io.TextIOWrapper(screen, "utf-8", line_buffering=True))
     monkeypatch.setattr("sys.stdin", Keyboard(" prod \r\n", lambda: shown.extend(screen.getvalue().splitlines())))
-    confirm(Namespace(yes=False), "w-1 is erased", "prod")
+    confirm(Options(), "w-1 is erased", "prod")
     assert b"w-1" in shown[0] and b"prod" in shown[1]
 
 

@@ -4,8 +4,7 @@ import shutil
 
 import pytest
 
-from talos_stacks.cli.main import parser
-from talos_stacks.cli.options import selected_stack_ref
+from talos_stacks.cli.options import Options, selected_stack_ref
 
 
 @pytest.mark.parametrize(("stacks", "default"), [(["home"], "home"), (["home", "lab"], "lab")])
@@ -13,7 +12,7 @@ def test_only_stack_of_a_project_is_the_default(checkout, stacks, default):
     example = (checkout / "Pulumi.lab.yaml").rename(checkout / "example.yaml")
     for name in stacks:
         shutil.copy(example, checkout / f"Pulumi.{name}.yaml")
-    assert selected_stack_ref(parser(["status"]).parse_args(["status"])).name == default
+    assert selected_stack_ref(Options()).name == default
 
 
 @pytest.mark.parametrize("command", [("destroy", "--yes"), ("etcd", "key", "--rotate")])

@@ -1,6 +1,5 @@
 """`talos-stacks kubeadm finish`: it lists the remaining steps, and removes only what is safe."""
 
-import argparse
 import json
 import sys
 from contextlib import redirect_stdout
@@ -15,6 +14,7 @@ import yaml
 
 from talos_stacks.cli.commands.kubeadm import finish
 from talos_stacks.cli.main import main
+from talos_stacks.cli.options import Options
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
@@ -91,7 +91,7 @@ def test_token_is_replaced_only_without_other_pending_changes(
     cluster.store.put(f"{TOKENS}/bootstrap-token-ownown", "", **old)
     steps, rotated = [PreviewStep("update", "talos", "ConfigurationApply", "lab-worker-01", (), {}, {})], list[str]()
 
-    def rotate(_: argparse.Namespace, kind: str) -> None:
+    def rotate(_: Options, kind: str) -> None:
         rotated.append(kind)
         cluster.store.objects.pop(f"{TOKENS}/bootstrap-token-ownown")
         cluster.store.put(f"{TOKENS}/bootstrap-token-newnew", "", **new)

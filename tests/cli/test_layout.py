@@ -29,7 +29,6 @@ from tests.cli.etcd_restore.project import IDENTITY, enter_project, secrets
 from tests.cli.hosts import serving
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.migrated_cluster import migrated_cluster
-from tests.cli.parsers import walk
 from tests.cli.planned_run import planned_run
 from tests.cli.states import exported
 from tests.cli.updates import fake_updates, step
@@ -49,6 +48,7 @@ from tests.state.entries import membership, resource
 from tests.terminal import layout_problems, on_terminal, plain
 from tests.topology.stacks import CLUSTER_KEY
 from tests.versions import DEFAULT
+from tools.docs.help_text import all_commands
 
 pytestmark = pytest.mark.slow
 
@@ -307,7 +307,7 @@ def test_report_of_an_import_fits_the_terminal(source, run, checkout, tmp_path, 
 def test_every_command_is_run():
     lines = [line for scenario in SCENARIOS.values() for line in scenario]
     lines += [*IN_THE_TUTORIAL, *(f"import {source}" for source in IMPORTS)]
-    commands = [parser.prog for parser in walk(main.parser())]
+    commands = [ctx.command_path for ctx in all_commands()]
     assert [
         name for name in commands if not any(f"talos-stacks {line} ".startswith(f"{name} ") for line in lines)
     ] == []

@@ -1,12 +1,12 @@
 """The confirmation of `destroy` lists what Kubernetes created on the platform."""
 
 import ssl
-from argparse import Namespace
 from unittest.mock import Mock, create_autospec
 
 import pytest
 
 from talos_stacks.cli.commands import destroy
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import kubernetes
@@ -42,7 +42,7 @@ def confirmation(monkeypatch, capsys):
         )
         monkeypatch.setattr(Client, "get", create_autospec(Client.get, side_effect=responses))
         with pytest.raises(CliError, match="nothing was done"):
-            destroy.run(Namespace(yes=False, delete_unchecked_vms=False))
+            destroy.run.callback(Options(), delete_unchecked_vms=False, verbose=False)
         return capsys.readouterr().err.splitlines()
 
     return run

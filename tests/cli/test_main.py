@@ -1,4 +1,3 @@
-import argparse
 import re
 import subprocess
 import sys
@@ -6,25 +5,26 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.command_table import COMMAND_GROUPS, COMMANDS
-from talos_stacks.cli.main import _parse_arguments, parser
+from talos_stacks.cli.usage import COMMAND_GROUPS, SUMMARIES
 from tests.checkout import VERSION
+from tests.cli.parsers import parse
 from tests.cli.support import ROOT, Run
 from tests.versions import CONTRACT
+from tools.docs.help_text import all_commands
 
 
-@pytest.mark.parametrize("name", COMMANDS)
+@pytest.mark.parametrize("name", SUMMARIES)
 def test_every_command_has_help_with_examples_and_exit_codes(name: str, run: Run) -> None:
     code, out, _ = run(name, "--help")
     assert code == 0
-    assert "examples:" in out and f"talos-stacks {name}" in out and "exit codes:" in out
+    assert "Examples:" in out and f"talos-stacks {name}" in out and "Exit codes:" in out
 
 
 def test_help_lists_the_commands_by_group(run: Run) -> None:
     code, out, _ = run("--help-all")
     assert code == 0
-    assert all(f"    {name} " in out for name in COMMANDS) and "exit codes:" in out
-    assert re.findall(r"^  (\w+):\n    (\S+)", out, re.M) == [
+    assert all(f"\n  {name} " in out for name in SUMMARIES) and "Exit codes:" in out
+    assert re.findall(r"^(\w+):\n  (\S+)", out, re.M)[:-1] == [
         ("Deploy", "new"),
         ("Inspect", "doctor"),
         ("Operate", "kubeconfig"),
@@ -38,8 +38,8 @@ def test_help_names_every_command_and_fits_on_one_screen(run: Run) -> None:
     code, out, _ = run("--help")
     lines = out.splitlines()
     assert code == 0 and len(lines) < 24 and max(map(len, lines)) <= 80
-    assert set(COMMANDS) <= set(re.split(r"[\s,]+", out))
-    assert re.findall(r"^([A-Z]\w+):", out, re.M) == [*COMMAND_GROUPS, "More"]
+    assert set(SUMMARIES) <= set(re.split(r"[\s,]+", out))
+    assert re.findall(r"^([A-Z]\w+):", out, re.M) == ["Usage", *COMMAND_GROUPS, "More"]
 
 
 @pytest.mark.parametrize(
@@ -52,12 +52,12 @@ def test_help_names_every_command_and_fits_on_one_screen(run: Run) -> None:
         ("talosconfig", "access --role os:admin --out talosconfig"),
         ("lab up", "rehearse"),
         ("lab stop", "lab down"),
-        ("etcd snapshots", "etcd snapshot"),
+        ("etcd snapshots", "snapshot"),
     ],
 )
 def test_mistyped_command_gets_a_suggestion(typed: str, meant: str, run: Run) -> None:
     code, out, err = run(*typed.split())
-    assert (code, out) == (1, "") and f"(did you mean `talos-stacks {meant}`?)" in err
+    assert (code, out) == (1, "") and re.search(f"Did you mean.* '(talos-stacks )?{meant}'", err)
 
 
 @pytest.mark.parametrize(("typed", "meant"), [("", "--help"), ("help", "--help"), ("help lab down", "lab down --help")])
@@ -78,13 +78,13 @@ def test_project_with_several_stacks_asks_for_the_option(typed, run, tmp_path, m
 @pytest.mark.parametrize(("typed", "meant"), [("check -s lab", "--stack"), ("check --json", "--output json")])
 def test_option_of_pulumi_gets_a_suggestion(typed: str, meant: str, run: Run) -> None:
     code, _, err = run(*typed.split())
-    assert code == 1 and f"(did you mean `{meant}`?)" in err
+    assert code == 1 and f"Did you mean '{meant}'?" in err
 
 
 @pytest.mark.parametrize("typed", ["up prod", "rehearse STACK=prod", "lab down prod", "status prod"])
 def test_stack_without_its_option_is_corrected(typed: str, run: Run) -> None:
     code, out, err = run(*typed.split())
-    assert (code, out) == (1, "") and "to name a stack, use --stack prod;" in err
+    assert (code, out) == (1, "") and "to name a stack, use --stack prod\n" in err
 
 
 @pytest.mark.parametrize(
@@ -101,14 +101,11 @@ def test_version_prints_the_installed_version(run: Run) -> None:
 
 
 def test_every_option_has_help() -> None:
-    parsers, undescribed = [parser()], []
-    for current in parsers:
-        for action in current._actions:
-            if isinstance(action, argparse._SubParsersAction):
-                parsers += action.choices.values()
-            elif not action.help or action.help.startswith("default"):
-                undescribed.append(f"{current.prog} {action.dest}")
-    assert len(parsers) > len(COMMANDS) and undescribed == []
+    params = [(ctx.command_path, param) for ctx in all_commands() for param in ctx.command.params]
+    undescribed = [
+        f"{path} {param.name}" for path, param in params if not param.help or param.help.startswith("default")
+    ]
+    assert len(params) > len(SUMMARIES) and undescribed == []
 
 
 @pytest.mark.parametrize(
@@ -117,28 +114,26 @@ def test_every_option_has_help() -> None:
 def test_invalid_arguments_exit_with_1_and_point_to_help(arguments: tuple[str, ...], run: Run) -> None:
     code, out, err = run(*arguments)
     assert (code, out) == (1, "")
-    assert err.count("\n") == 1 and "--help" in err
+    assert err.count("Error: ") == 1 and "--help' for help" in err
 
 
 @pytest.mark.parametrize(("rest", "command"), [(["snapshot"], "snapshot"), ([], "COMMAND")])
 def test_options_before_a_subcommand_show_the_corrected_line(rest: list[str], command: str, run: Run) -> None:
     code, _, err = run("etcd", "--stack", "mine", *rest)
-    assert code == 1 and f"options must follow the command: `talos-stacks etcd {command} --stack mine`" in err
+    assert code == 1 and f"Options must follow the command: `talos-stacks etcd {command} --stack mine`" in err
 
 
 @pytest.mark.parametrize(("arguments", "meant"), [(["--verison"], "--version"), (["etcd", "--hlep"], "--help")])
 def test_mistyped_option_without_a_command_gets_a_suggestion(arguments: list[str], meant: str, run: Run) -> None:
     code, _, err = run(*arguments)
-    assert code == 1 and f"did you mean `{meant}`?" in err
+    assert code == 1 and re.search(f"Did you mean.* '{meant}'", err)
 
 
 def test_options_before_the_command_show_the_corrected_line(run: Run) -> None:
-    expected = (
-        "talos-stacks: options must follow the command: `talos-stacks check --stack mine`; see `talos-stacks --help`"
-    )
+    expected = "Error: Options must follow the command: `talos-stacks check --stack mine`\n"
     for arguments in (("--stack", "mine", "check"), ("--stack=mine", "check")):
         code, out, err = run(*arguments)
-        assert (code, out) == (1, "") and err.replace("--stack=mine", "--stack mine").startswith(expected)
+        assert (code, out) == (1, "") and err.replace("--stack=mine", "--stack mine").endswith(expected)
 
 
 def test_unknown_stack_error_lists_available_stacks(run: Run, checkout: Path) -> None:
@@ -180,7 +175,7 @@ def test_console_script_matches_the_module() -> None:
         subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
         for command in ([str(script), "--help"], [sys.executable, "-m", "talos_stacks.cli", "--help"])
     ]
-    assert texts[0] == texts[1] and "usage: talos-stacks" in texts[0]
+    assert texts[0] == texts[1] and "Usage: talos-stacks" in texts[0]
 
 
 @pytest.mark.parametrize("arguments", [("--stack", "lab", "--stack", "lab"), ("--stack", ""), ("--stack=",)])
@@ -189,7 +184,7 @@ def test_stack_option_rejects_repeated_and_empty_values(
     name: str, arguments: tuple[str, ...], run: Run, checkout: Path
 ) -> None:
     code, out, err = run(name, *arguments)
-    assert (code, out) == (1, "") and "--stack" in err and err.count("\n") == 1
+    assert (code, out) == (1, "") and "\nError: --stack " in err
 
 
 @pytest.mark.parametrize(
@@ -204,7 +199,7 @@ def test_stack_option_rejects_repeated_and_empty_values(
 )
 def test_mistyped_option_gets_a_suggestion(line, meant, run, checkout, fake_pulumi):
     code, _, err = run(*line.split())
-    assert code == 1 and f"(did you mean `{meant}`?)" in err and not (fake_pulumi / "arguments").exists()
+    assert code == 1 and f"Did you mean '{meant}'?" in err and not (fake_pulumi / "arguments").exists()
 
 
 @pytest.mark.parametrize("line", ["up --no-refresh", "preview --no-refresh", "etcd restore f --no-discard-current"])
@@ -225,4 +220,38 @@ def test_no_option_of_pulumi_is_taken_for_a_mistyped_one(engine, tmp_path):
         "--yes",
     }
     words = [*(f"{name}=1" for name in sorted(names)), "--message", "--stop-afer"]
-    assert "--plan" in names and _parse_arguments(["up", *words]).pulumi_options == words
+    assert "--plan" in names and parse(["up", *words]).params["pulumi_options"] == tuple(words)
+
+
+def test_short_options_of_pulumi_keep_their_letters_and_h_alone_shows_the_help(run):
+    words = ["-mhotfix", "-t", "urn", "-fr"]
+    assert parse(["up", *words, "--yes"]).params["pulumi_options"] == tuple(words)
+    assert run("up", "-h") == run("up", "--help")
+
+
+def test_own_option_is_not_passed_on_to_pulumi(run):
+    code, _, err = run("up", "--", "--stack", "prod")
+    assert code == 1 and "--stack is an option of this command" in err
+
+
+def test_option_is_not_taken_for_the_missing_value_of_another(run):
+    code, _, err = run("render", "--out", "--show-secrets")
+    assert code == 1 and "Option '--out' requires an argument" in err
+
+
+@pytest.mark.parametrize(
+    ("line", "name", "passed_on"),
+    [
+        ("pulumi config set key --stack prod -- -h", "words", "config set key --stack prod -- -h"),
+        ("pulumi -- --version", "words", "--version"),
+        ("lab run --stack prod -- make --stack other -- x", "command", "make --stack other -- x"),
+        ("lab run pulumi up --help", "command", "pulumi up --help"),
+    ],
+)
+def test_arguments_of_another_program_stay_as_they_are(line, name, passed_on):
+    assert parse(line.split()).params[name] == tuple(passed_on.split())
+
+
+def test_unknown_option_is_reported_without_its_value(run):
+    code, _, err = run("check", "--token=hunter2")
+    assert code == 1 and "'--token'" in err and "hunter2" not in err

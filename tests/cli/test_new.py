@@ -1,6 +1,5 @@
 """`talos-stacks new`."""
 
-import argparse
 import io
 import json
 import os
@@ -18,7 +17,7 @@ import yaml
 from talos_stacks.cli.commands.new.files import project_files
 from talos_stacks.cli.commands.new.questions import all_keys, prompt, value_error
 from talos_stacks.cli.main import main
-from talos_stacks.cli.options import selected_stack
+from talos_stacks.cli.options import Options, selected_stack
 from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, VARIANTS, arguments
 from tests.cli.support import ROOT, Run
 from tests.docs.examples import guide_cluster
@@ -336,7 +335,7 @@ def test_fresh_clone_gets_the_environment_only_of_the_release_that_it_pins(
     if not is_pinned:
         lock = project / "talos-stacks.json"
         lock.write_text(json.dumps(json.loads(lock.read_text()) | {"version": "0.0.1"}))
-    assert selected_stack(argparse.Namespace(project=project, stack=None)).name == "mine"
+    assert selected_stack(Options(project=project)).name == "mine"
     assert (project / ".venv/bin/python").exists() == is_pinned
 
 

@@ -1,6 +1,5 @@
 """List the names that users rely on, as they are today."""
 
-import argparse
 import contextlib
 import io
 import json
@@ -9,11 +8,12 @@ import tempfile
 from pathlib import Path
 from unittest.mock import patch
 
+import click
 import yaml
 from talos_stacks.components.state.migrations import BARE_METAL_NODE, MACHINE_CONFIG
 
 from components.state.previous import StateReader
-from talos_stacks.cli.main import main, parser
+from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
@@ -25,6 +25,7 @@ from tests.compatibility.pins import json_keys, pinned
 from tests.components.mocked import requests
 from tests.components.stored_state import reading
 from tests.versions import CONTRACT_1_13
+from tools.docs.help_text import all_commands, root_context
 
 _SECRETS = {
     "homelab": {"proxmoxApiToken": "root@pam!talos=none"},
@@ -35,15 +36,14 @@ _SECRETS = {
 }
 
 
-def commands(command=None, path="talos-stacks"):
-    for action in (command or parser())._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            for name, subcommand in action.choices.items():
-                yield f"{path} {name}"
-                yield from commands(subcommand, f"{path} {name}")
-        for option in set(action.option_strings) - {"-h", "--help"}:
-            yield f"{path} {option}"
-            yield from (f"{path} {option} {choice}" for choice in action.choices or ())
+def commands():
+    for ctx in (root_context(), *all_commands()):
+        if ctx.parent:
+            yield ctx.command_path
+        for param in ctx.command.params:
+            for option in (*param.opts, *param.secondary_opts) if isinstance(param, click.Option) else ():
+                yield f"{ctx.command_path} {option}"
+                yield from (f"{ctx.command_path} {option} {choice}" for choice in getattr(param.type, "choices", ()))
 
 
 def check_ids():

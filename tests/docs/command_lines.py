@@ -1,27 +1,18 @@
 """Find the commands in a shell script, and those of them that do not parse."""
 
-import argparse
-import io
 import itertools
 import re
 import shlex
 from collections.abc import Iterator
-from contextlib import redirect_stderr, redirect_stdout, suppress
-from functools import cache
 from pathlib import PurePosixPath
 
-from talos_stacks.cli import main
+from tests.cli.parsers import usage_error
 from tools.docs.cli import make_targets
 
 TARGETS = make_targets()
 _SUBSTITUTION = re.compile(r"[$<]\(([^()]*)\)")
 _REDIRECTION = re.compile(r"(?<!\S)[<>]+ ?[\w~./-]+")
 _SEPARATORS = ("|", "||", "&&", ";")
-
-
-@cache
-def parsers() -> dict[str, argparse.ArgumentParser]:
-    return {"talos-stacks": main.parser()}
 
 
 def commands(script: str) -> Iterator[list[str]]:
@@ -38,12 +29,6 @@ def commands(script: str) -> Iterator[list[str]]:
                     yield command[command.index("--") + 1 :]
 
 
-def parse_error(parser: argparse.ArgumentParser, arguments: list[str]) -> str:
-    with redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()) as errors, suppress(SystemExit):
-        parser.parse_args(arguments)
-    return errors.getvalue()
-
-
 def unknown_targets(arguments: list[str]) -> list[str]:
     return [word for word in arguments if re.fullmatch(r"[a-z][a-z-]*", word) and word not in TARGETS]
 
@@ -51,8 +36,8 @@ def unknown_targets(arguments: list[str]) -> list[str]:
 def script_errors(script: str) -> Iterator[str]:
     for program, *arguments in commands(script):
         error = ""
-        if program in parsers():
-            error = parse_error(parsers()[program], arguments)
+        if program == "talos-stacks" and (invalid := usage_error(arguments or ["--help"])):
+            error = invalid.format_message()
         elif program == "make" and (targets := unknown_targets(arguments)):
             error = f"no target {targets}"
         if error:

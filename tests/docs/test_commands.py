@@ -5,9 +5,9 @@ import re
 import pytest
 
 from tests.checkout import ROOT
-from tests.docs.command_lines import parsers, script_errors, unknown_targets
+from tests.docs.command_lines import script_errors, unknown_targets
 from tests.docs.pages import PAGES, blocks, code_spans, repository_files
-from tools.docs.help_text import subcommands
+from tools.docs.help_text import root_context, subcommands
 
 _PULUMI_UP_OPTIONS = ("--replace",)
 _REDIRECTED_SECRET = re.compile(
@@ -21,17 +21,16 @@ def unknown_words(mention: str) -> list[str]:
     program, *words = mention.partition(" -- ")[0].split() or [""]
     if program == "make":
         return unknown_targets(words)
-    if program not in parsers() or words[:1] == ["pulumi"]:  # Pulumi's own options follow
+    if program != "talos-stacks" or words[:1] == ["pulumi"]:  # Pulumi's own options follow
         return []
-    parser = parsers()[program]
-    while words and re.fullmatch(r"[a-z][a-z-]*", words[0]) and (known := subcommands(parser)):
+    ctx = root_context()
+    while words and re.fullmatch(r"[a-z][a-z-]*", words[0]) and (known := subcommands(ctx)):
         if words[0] not in known:
             return words[:1]
-        _, parser = known[words.pop(0)]
-    passed_on = () if parser.get_default("pulumi_options") is None else _PULUMI_UP_OPTIONS
-    return [
-        word for word in words if word.startswith("--") and word not in (*parser._option_string_actions, *passed_on)
-    ]
+        ctx = known[words.pop(0)]
+    own = [name for param in ctx.command.get_params(ctx) for name in (*param.opts, *param.secondary_opts)]
+    passed_on = _PULUMI_UP_OPTIONS if ctx.ignore_unknown_options else ()
+    return [word for word in words if word.startswith("--") and word not in (*own, *passed_on)]
 
 
 def test_commands_in_console_blocks_parse():

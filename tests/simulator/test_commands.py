@@ -1,8 +1,9 @@
 """`talos-stacks rehearse` and `lab` select projects and stacks like other commands."""
 
-import argparse
+import inspect
 import shutil
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -24,11 +25,17 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def calls(monkeypatch: pytest.MonkeyPatch) -> list[argparse.Namespace]:
-    """The options of each action, which does nothing."""
-    recorded: list[argparse.Namespace] = []
-    for action in commands.HANDLERS:
-        monkeypatch.setitem(commands.HANDLERS, action, lambda options: recorded.append(options) or 0)
+def calls(monkeypatch: pytest.MonkeyPatch) -> list[dict]:
+    """The selection and the arguments of each action, which does nothing."""
+    recorded: list[dict] = []
+
+    def record(action, handler, lab, **arguments):
+        inspect.signature(handler).bind(lab, **arguments)
+        recorded.append({"action": action, **vars(lab), **arguments})
+        return 0
+
+    for action, handler in commands.HANDLERS.items():
+        monkeypatch.setitem(commands.HANDLERS, action, partial(record, action, handler))
     return recorded
 
 
@@ -39,21 +46,26 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> list[argparse.Namespace]:
         ("rehearse --stack other --from-rev main --verbose", {"stack": "other", "from_rev": "main", "verbose": True}),
         ("rehearse --snapshot it.db --identity key", {"snapshot": "it.db", "identity": Path("key")}),
         ("lab status", {"action": "status", "stack": "home"}),
-        ("lab status --all", {"stack": None}),
+        ("lab status --all", {"stack": ""}),
         ("lab down --keep", {"stack": "home", "keep": True}),
         ("lab power cp off", {"machine": "cp", "state": "off"}),
+        ("lab add east west", {"guests": ("east", "west")}),
+        ("lab fault cp drop every=3", {"fault": "drop", "values": ("every=3",), "clear": False}),
+        ("lab host pve2 down", {"host": "pve2", "state": "down"}),
+        ("lab migrate cp pve2", {"node": "cp", "host": "pve2"}),
+        ("lab join cp", {"machine": "cp"}),
     ],
 )
 def test_action_gets_its_stack_and_arguments(line, expected, project, calls):
     assert main(line.split()) == 0
-    assert expected.items() <= vars(calls[0]).items()
+    assert expected.items() <= calls[0].items()
 
 
 def test_stack_comes_from_the_environment_and_the_lab_is_in_the_named_project(project, calls, monkeypatch):
     monkeypatch.setenv("PULUMI_STACK", "other")
     monkeypatch.chdir(ROOT)
     assert main(["rehearse", "--project", str(project)]) == 0
-    assert (calls[0].stack, calls[0].home, calls[0].from_rev) == ("other", project / ".lab", "")
+    assert (calls[0]["stack"], calls[0]["home"], calls[0]["from_rev"]) == ("other", project / ".lab", "")
 
 
 @pytest.mark.parametrize(

@@ -5,11 +5,11 @@ import re
 
 import pytest
 
-from talos_stacks.cli.main import parser
 from talos_stacks.clients.talos import Client
 from talos_stacks.core import tokens
 from talos_stacks.engine.plugin.resources import RESOURCES
-from tests.careless.commands import LEFT_OUT, leaf_parsers
+from tests.careless.commands import LEFT_OUT
+from tests.cli.parsers import leaf_commands
 from tests.sweep.judge import Baseline
 from tests.sweep.sites import ROOT
 from tests.sweep.table import OPERATIONS
@@ -47,7 +47,7 @@ _ELSEWHERE = re.compile(r"simulator/|clients/talos/|scaleway|openstack")
 
 
 def test_every_command_and_resource_is_in_the_table_or_has_a_reason():
-    names = {name for name, _ in leaf_parsers(parser())} | RESOURCES.keys()
+    names = leaf_commands().keys() | RESOURCES.keys()
     covered = {operation.covers for operation in OPERATIONS if operation.covers}
     excused = {name for group in (*NOT_SWEPT.values(), *LEFT_OUT.values()) for name in group}
     assert (names - covered - excused, (covered | excused) - names) == (set(), set())

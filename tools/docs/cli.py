@@ -1,16 +1,16 @@
-"""The reference of the commands, from their parsers: an overview, and one page for each group of `--help`."""
+"""The reference of the commands: an overview, and one page for each group of `--help`."""
 
-import argparse
 import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from talos_stacks.cli import main
-from talos_stacks.cli.command_table import COMMAND_GROUPS, GROUP_PAGES
+import click
+
+from talos_stacks.cli.usage import COMMAND_GROUPS, GROUP_PAGES, SUMMARIES
 from talos_stacks.engine.tools import PULUMI
 from tools import ROOT
 from tools.docs.formatting import link_to, sentence, table
-from tools.docs.help_text import help_blocks, subcommands
+from tools.docs.help_text import help_blocks, root_context, subcommands
 
 _OVERVIEW = Path(__file__).with_name("cli.md.template")
 _SEE_OVERVIEW = "[Commands](cli.md) describes the common options and exit codes."
@@ -24,7 +24,7 @@ def make_targets() -> dict[str, str]:
 
 def blocks() -> Iterator[str]:
     """Yield the overview."""
-    commands = subcommands(main.parser())
+    commands = subcommands(root_context())
     rows = (
         row
         for group, names in COMMAND_GROUPS.items()
@@ -36,24 +36,23 @@ def blocks() -> Iterator[str]:
 
 def group_blocks(group: str) -> Iterator[str]:
     """Yield the page of one group of commands."""
-    commands = subcommands(main.parser())
+    commands = subcommands(root_context())
     yield f"# Commands: {group}"
     yield _SEE_OVERVIEW
     for name in COMMAND_GROUPS[group]:
-        yield from _command_blocks(commands[name][1], level=2)
+        yield from _command_blocks(commands[name], level=2)
 
 
-def _command_blocks(
-    parser: argparse.ArgumentParser, level: int, parent: argparse.ArgumentParser | None = None
-) -> Iterator[str]:
-    yield f"{'#' * level} {parser.prog}"
-    yield from help_blocks(parser, parent)
-    if commands := subcommands(parser).values():
+def _command_blocks(ctx: click.Context, level: int, parent: click.Context | None = None) -> Iterator[str]:
+    yield f"{'#' * level} {ctx.command_path}"
+    yield from help_blocks(ctx, parent)
+    if commands := subcommands(ctx).values():
         yield table(("Command", "Description"), _summary_rows(commands))
-        for _, command in commands:
-            yield from _command_blocks(command, level + 1, parser)
+        for command in commands:
+            yield from _command_blocks(command, level + 1, ctx)
 
 
-def _summary_rows(commands: Iterable[tuple[str, argparse.ArgumentParser]], page: str = "") -> Iterator[tuple[str, str]]:
-    for summary, command in commands:
-        yield link_to(command.prog, f"`{command.prog.split()[-1]}`", page), sentence(summary)
+def _summary_rows(commands: Iterable[click.Context], page: str = "") -> Iterator[tuple[str, str]]:
+    for ctx in commands:
+        summary = ctx.command.short_help or SUMMARIES[str(ctx.info_name)]
+        yield link_to(ctx.command_path, f"`{ctx.info_name}`", page), sentence(summary)

@@ -22,7 +22,7 @@ def prose(text: str) -> str:
 
 
 def sentence(text: str) -> str:
-    """Convert a lowercase phrase, as argparse uses them, to a sentence."""
+    """Convert a lowercase phrase, such as the help of an option, to a sentence."""
     start = text[0] if text.startswith(_LOWERCASE_NAMES) else text[0].upper()
     return prose(f"{start}{text[1:].removesuffix('.')}.")
 

@@ -1,6 +1,5 @@
-"""Convert the help of one argparse parser to Markdown."""
+"""Convert the help of one command to Markdown."""
 
-import argparse
 import itertools
 import re
 import textwrap
@@ -8,43 +7,56 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 
-from talos_stacks.cli import options
-from talos_stacks.cli.output.confirm import add_yes_option
+import click
+
+from talos_stacks.cli import decorators, main
+from talos_stacks.cli.usage import EXIT_CODES, definitions
 from tools.docs.formatting import code_block, prose, sentence, table
 
 _LIST_ITEM = re.compile(r"^(?=- |\d\. )", re.MULTILINE)
 _UNBREAKABLE = "\N{NO-BREAK SPACE}"
 
 
-def subcommands(parser: argparse.ArgumentParser) -> dict[str, tuple[str, argparse.ArgumentParser]]:
-    """Return the summary and the parser of each subcommand by name."""
-    return {
-        choice.dest: (choice.help or "", action.choices[choice.dest])
-        for action in parser._actions
-        if isinstance(action, argparse._SubParsersAction)
-        for choice in action._choices_actions
-    }
+def root_context() -> click.Context:
+    """Return the context of `talos-stacks`. A context has a command, its whole name and its parent."""
+    return click.Context(main.root, info_name=main.root.name, **main.root.context_settings)
 
 
-def help_blocks(parser: argparse.ArgumentParser, parent: argparse.ArgumentParser | None = None) -> Iterator[str]:
+def subcommands(ctx: click.Context) -> dict[str, click.Context]:
+    """Return the context of each subcommand by name."""
+    group = ctx.command
+    if not isinstance(group, click.Group):
+        return {}
+    commands = ((name, group.get_command(ctx, name)) for name in group.list_commands(ctx))
+    return {name: click.Context(child, ctx, name, **child.context_settings) for name, child in commands if child}
+
+
+def all_commands(ctx: click.Context | None = None) -> Iterator[click.Context]:
+    """Yield every command below one, by default below `talos-stacks`. A group precedes its subcommands."""
+    for child in subcommands(ctx or root_context()).values():
+        yield child
+        yield from all_commands(child)
+
+
+def help_blocks(ctx: click.Context, parent: click.Context | None = None) -> Iterator[str]:
     """Yield a command's synopsis, description, arguments, examples and exit codes.
 
     Leave out what the overview or the section of the parent command describes.
     """
-    yield code_block("text", _synopsis(parser))
-    yield from _text_blocks(parser.description or "")
+    yield code_block("text", synopsis(ctx))
+    yield from _text_blocks(ctx.command.help or "")
     inherited = _shared_options(parent) if parent else []
-    if arguments := [row for row in _argument_rows(parser) if row not in inherited]:
+    if arguments := [row for row in _argument_rows(ctx) if row not in inherited]:
         yield table(("Argument", "Description"), arguments)
-    if shared := _shared_options(parser):
+    if shared := _shared_options(ctx):
         yield "Several subcommands have these options, as their synopses show:"
         yield table(("Option", "Description"), shared)
-    for section in _epilog_sections(parser):
+    for section in _epilog_sections(ctx):
         title, _, body = section.partition("\n")
         if title == "examples:":
             yield code_block("console", textwrap.dedent(body))
         elif title == "exit codes:":
-            codes = [code for code in _exit_codes(body) if code not in _exit_codes(options.EXIT_CODES)]
+            codes = [code for code in definitions(body) if code not in definitions(EXIT_CODES.partition("\n")[2])]
             is_inherited = parent is not None and section in _epilog_sections(parent)
             if codes and not is_inherited:
                 yield table(("Exit code", "Meaning"), ((code, sentence(meaning)) for code, meaning in codes))
@@ -52,67 +64,58 @@ def help_blocks(parser: argparse.ArgumentParser, parent: argparse.ArgumentParser
             yield from _text_blocks(section)
 
 
-def _epilog_sections(parser: argparse.ArgumentParser) -> list[str]:
-    return [section for section in (parser.epilog or "").split("\n\n") if section]
+def _epilog_sections(ctx: click.Context) -> list[str]:
+    return (ctx.command.epilog or "").split("\n\n")
 
 
-def _argument_rows(parser: argparse.ArgumentParser) -> list[tuple[str, str]]:
-    actions = (action for action in parser._actions if action.help and not _is_common(action))
-    return [(f"`{_usage(action)}`", _describe(action)) for action in actions]
+def _argument_rows(ctx: click.Context) -> list[tuple[str, str]]:
+    return [
+        (f"`{_usage(param)}`", _describe(param)) for param in ctx.command.params if param.help not in _common_help()
+    ]
 
 
-def _shared_options(parser: argparse.ArgumentParser) -> list[tuple[str, str]]:
+def _shared_options(ctx: click.Context) -> list[tuple[str, str]]:
     """Return the rows of the options that three or more subcommands describe in the same words."""
-    counts = Counter(row for _, command in subcommands(parser).values() for row in _argument_rows(command))
+    counts = Counter(row for command in subcommands(ctx).values() for row in _argument_rows(command))
     return [(usage, text) for (usage, text), count in counts.items() if count >= 3 and usage.startswith("`-")]
-
-
-def _exit_codes(text: str) -> list[tuple[str, str]]:
-    return re.findall(r"^  (\d+) +(.*(?:\n   .*)*)", text, re.MULTILINE)
-
-
-def _is_common(action: argparse.Action) -> bool:
-    """Return whether the overview describes the option."""
-    return action.dest in ("help", "project") or action.help in _common_help()
 
 
 @cache
 def _common_help() -> set[str | None]:
-    parser = argparse.ArgumentParser()
-    options.add_stack_option(parser, options.SINGLE_STACK)
-    for add in (options.add_node_option, options.add_talosconfig_option, options.add_output_option, add_yes_option):
-        add(parser)
-    return {action.help for action in parser._actions}
+    """Return the help of the options that the overview describes."""
+    add_options = decorators.combine(
+        decorators.stack_option(decorators.SINGLE_STACK),
+        decorators.node_option,
+        decorators.talosconfig_option,
+        decorators.output_option(),
+        decorators.yes_option,
+    )
+    return {param.help for param in decorators.command("common", epilog="")(add_options(lambda: 0)).params}
 
 
-def _synopsis(parser: argparse.ArgumentParser) -> str:
-    """Return the usage line. That of argparse depends on the terminal's width and the Python version."""
-    actions = sorted(parser._actions, key=lambda action: not action.option_strings)
-    words = [
-        (_usage(action) if _is_required(action) else f"[{_usage(action)}]").replace(" ", _UNBREAKABLE)
-        for action in actions
-        if action.dest != "help"
-    ]
-    line = " ".join([parser.prog, *words])
+def synopsis(ctx: click.Context) -> str:
+    """Return a usage line that names every option. That of click has only [OPTIONS]."""
+    params = sorted(ctx.command.params, key=lambda param: isinstance(param, click.Argument))
+    words = [(_usage(param) if param.required else f"[{_usage(param)}]").replace(" ", _UNBREAKABLE) for param in params]
+    line = " ".join([ctx.command_path, *words, *(["COMMAND"] if isinstance(ctx.command, click.Group) else [])])
     return textwrap.fill(line, 80, subsequent_indent="    ", break_on_hyphens=False).replace(_UNBREAKABLE, " ")
 
 
-def _is_required(action: argparse.Action) -> bool:
-    return action.required and action.nargs != argparse.ZERO_OR_MORE
+def _usage(param: click.Parameter) -> str:
+    value = param.metavar or str(param.name).upper()
+    if not isinstance(param, click.Option):
+        return value.replace("[", "").replace("]", "")
+    if param.name == "output":
+        value = "|".join(_choices(param))
+    return f"{', '.join([*param.opts, *param.secondary_opts])} {'' if param.is_flag else value}".strip()
 
 
-def _usage(action: argparse.Action) -> str:
-    value = "" if action.nargs == 0 else str(action.metavar or action.dest.upper())
-    if action.dest == "output" and action.choices:
-        value = "|".join(action.choices)
-    if action.nargs in (argparse.ZERO_OR_MORE, argparse.ONE_OR_MORE, argparse.REMAINDER):
-        value += "..."
-    return f"{', '.join(action.option_strings)} {value}".strip()
+def _choices(param: click.Parameter) -> list[str]:
+    return [*map(str, param.type.choices)] if isinstance(param.type, click.Choice) else []
 
 
-def _describe(action: argparse.Action) -> str:
-    text = sentence((action.help or "") % vars(action))
-    choices = [str(choice) for choice in action.choices or ()]
+def _describe(param: click.Parameter) -> str:
+    text, choices = sentence(param.help or ""), _choices(param)
     if all(choice.lower() in text.lower() for choice in choices):
         return text
     return f"{text} One of {', '.join(f'`{choice}`' for choice in choices)}."

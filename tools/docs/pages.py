@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
-from talos_stacks.cli.command_table import GROUP_PAGES
+from talos_stacks.cli.usage import GROUP_PAGES
 from tools import ROOT
 from tools.docs import changelog, checks, cli, example_stacks, python_api, stack_file, talos_changes
 

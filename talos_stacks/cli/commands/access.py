@@ -1,26 +1,22 @@
 """`talos-stacks access`: issue a short-lived talosconfig with a single role."""
 
-import argparse
 import getpass
 import json
 import os
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import click
+
+from talos_stacks.cli.decorators import SINGLE_STACK, command, node_option, output_option, stack_option
 from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_command,
-    add_node_option,
-    add_output_option,
-    add_stack_option,
-)
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_progress, print_unmasked
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import talosconfig
@@ -52,34 +48,53 @@ examples:
   talos-stacks access --stack homelab --role os:reader --user on-call | age -r age1... > on-call.age"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "access", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    add_node_option(parser)
-    parser.add_argument(
-        "--role",
-        choices=ROLES,
-        required=True,
-        metavar="ROLE",
-        help="the Talos role; even os:reader can read the bootstrap token",
-    )
-    parser.add_argument(
-        "--lifetime",
-        type=parse_lifetime,
-        default="8h",
-        metavar="TIME",
-        help="how long the certificate is valid, such as 30m, 8h or 2d; at most 7d (default: 8h)",
-    )
-    parser.add_argument("--user", metavar="NAME", help="the recipient, for the audit log (default: your user name)")
-    parser.add_argument(
-        "--out", metavar="FILE", default=STDOUT, help="write to a new file that only you can read (default: stdout)"
-    )
-    parser.add_argument("--force", action="store_true", help="overwrite FILE if it exists")
-    add_output_option(parser)
+@dataclass(frozen=True, kw_only=True)
+class AccessOptions(Options):
+    """The options of `access`."""
+
+    node: Sequence[str]
+    role: str
+    lifetime: timedelta
+    user: str | None
+    out: str
+    force: bool
 
 
-def run(options: argparse.Namespace) -> int:
+def parse_lifetime(text: str) -> timedelta:
+    """Parse `30m`, `8h` or `2d`. Raises ValueError unless it is between one minute and seven days."""
+    match = re.fullmatch(r"([1-9][0-9]{0,5})([mhd])", text)
+    if not match:
+        raise ValueError(f"{text!r} is not a valid lifetime; use a value such as 30m, 8h or 2d")
+    lifetime = timedelta(**{_UNITS[match[2]]: int(match[1])})
+    if not MIN_LIFETIME <= lifetime <= MAX_LIFETIME:
+        raise ValueError(f"{text} is longer than 7d; issue a new talosconfig when this one expires")
+    return lifetime
+
+
+@command("access", help=_ABOUT, epilog=_EPILOG, options=AccessOptions)
+@stack_option(SINGLE_STACK)
+@node_option
+@click.option(
+    "--role",
+    type=click.Choice(ROLES),
+    required=True,
+    metavar="ROLE",
+    help="the Talos role; even os:reader can read the bootstrap token",
+)
+@click.option(
+    "--lifetime",
+    type=parse_lifetime,
+    default="8h",
+    metavar="TIME",
+    help="how long the certificate is valid, such as 30m, 8h or 2d; at most 7d (default: 8h)",
+)
+@click.option("--user", metavar="NAME", help="the recipient, for the audit log (default: your user name)")
+@click.option(
+    "--out", metavar="FILE", default=STDOUT, help="write to a new file that only you can read (default: stdout)"
+)
+@click.option("--force", is_flag=True, help="overwrite FILE if it exists")
+@output_option()
+def run(options: AccessOptions) -> int:
     """Sign the certificate, log it, and only then hand it out."""
     stack = deployed_stack(options)
     topology = load_topology(stack)
@@ -125,17 +140,6 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def parse_lifetime(text: str) -> timedelta:
-    """Parse `30m`, `8h` or `2d`. Raises ArgumentTypeError unless it is between one minute and seven days."""
-    match = re.fullmatch(r"([1-9][0-9]{0,5})([mhd])", text)
-    if not match:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a valid lifetime; use a value such as 30m, 8h or 2d")
-    lifetime = timedelta(**{_UNITS[match[2]]: int(match[1])})
-    if not MIN_LIFETIME <= lifetime <= MAX_LIFETIME:
-        raise argparse.ArgumentTypeError(f"{text} is longer than 7d; issue a new talosconfig when this one expires")
-    return lifetime
-
-
 def _addresses(topology: Topology, names: Sequence[str]) -> list[str]:
     """Return the addresses of the named nodes, or of all nodes if none is named."""
     addresses = {node.name: str(node.address) for node in topology.nodes}
@@ -148,7 +152,7 @@ def _addresses(topology: Topology, names: Sequence[str]) -> list[str]:
 
 
 def _audit_entry(
-    options: argparse.Namespace, stack: str, topology: Topology, issued: ClientIdentity, account: str
+    options: AccessOptions, stack: str, topology: Topology, issued: ClientIdentity, account: str
 ) -> dict[str, object]:
     return {
         "time": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",
@@ -157,7 +161,7 @@ def _audit_entry(
         "stack": stack,
         "cluster": topology.name,
         "role": options.role,
-        "nodes": options.node or "all",
+        "nodes": list(options.node) or "all",
         "lifetime": int(options.lifetime.total_seconds()),
         "until": f"{issued.expires_at:%Y-%m-%dT%H:%M:%SZ}",
         "serial": issued.serial,

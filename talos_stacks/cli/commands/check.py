@@ -1,6 +1,5 @@
 """`talos-stacks check`: validate stacks without Pulumi, credentials or network access."""
 
-import argparse
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
@@ -9,14 +8,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.options import (
-    Parsers,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    resolve_project,
-    selected_stack_names,
-)
+import click
+
+from talos_stacks.cli.decorators import command, output_option, stack_option
+from talos_stacks.cli.options import Options, resolve_project, selected_stack_names
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
 from talos_stacks.cli.project.checks import (
     check_config_size,
@@ -84,27 +79,32 @@ exit codes:
 _EXIT_FINDINGS = 2
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "check", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser)
-    add_output_option(parser)
-    parser.add_argument(
-        "--without-secrets",
-        action="store_true",
-        help="report missing secrets as warnings, for a rehearsal or for CI without secrets",
-    )
-    parser.add_argument(
-        "--from-rev",
-        metavar="REV",
-        help="the Git revision that is deployed; only warn about its findings if an update would accept them",
-    )
-    parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use in waivers")
+@dataclass(frozen=True, kw_only=True)
+class CheckOptions(Options):
+    """The options of `check`."""
+
+    without_secrets: bool
+    from_rev: str | None
+    lists_checks: bool
 
 
-def run(options: argparse.Namespace) -> int:
+@command("check", help=_ABOUT, epilog=_EPILOG, options=CheckOptions)
+@stack_option()
+@output_option()
+@click.option(
+    "--without-secrets",
+    is_flag=True,
+    help="report missing secrets as warnings, for a rehearsal or for CI without secrets",
+)
+@click.option(
+    "--from-rev",
+    metavar="REV",
+    help="the Git revision that is deployed; only warn about its findings if an update would accept them",
+)
+@click.option("--list", "lists_checks", is_flag=True, help="list the checks and their ids, for use in waivers")
+def run(options: CheckOptions) -> int:
     """Check the selected stacks. Without --stack, also run the checks across stacks."""
-    if options.list:
+    if options.lists_checks:
         return _list_checks(options)
     folder = resolve_project(options)
     with ExitStack() as cleanup:
@@ -149,7 +149,7 @@ def _with_stack_in_hints(result: StackResult) -> StackResult:
     return replace(result, findings=tuple(map(address, result.findings)), warnings=tuple(map(address, result.warnings)))
 
 
-def _list_checks(options: argparse.Namespace) -> int:
+def _list_checks(options: CheckOptions) -> int:
     if options.output == "json":
         print_json([{"check": check, "description": text} for check, text in CHECKS.items()])
         return 0
@@ -159,7 +159,7 @@ def _list_checks(options: argparse.Namespace) -> int:
     return 0
 
 
-def _read_and_check(name: str, folder: Path, revision: Callable[[], Path], options: argparse.Namespace) -> StackResult:
+def _read_and_check(name: str, folder: Path, revision: Callable[[], Path], options: CheckOptions) -> StackResult:
     known = cache(lambda: _findings_in_revision(name, revision()) if options.from_rev else set())
     try:
         file = read(name, folder)

@@ -1,60 +1,27 @@
 """`talos-stacks completion`: print a shell completion script."""
 
-import argparse
-from collections.abc import Iterator
-from pathlib import Path
+import click
+from click.shell_completion import get_completion_class
 
-import shtab
-
-from talos_stacks.cli import main
-from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.decorators import command
+from talos_stacks.cli.main import COMPLETION_VARIABLE, root
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_verbatim
 
-_STACK_COMPLETERS = {"bash": "_talos_stacks_names", "zsh": "_talos_stacks_names"}
-_SHELL_FUNCTIONS = {
-    "bash": """_talos_stacks_names() {
-    local file
-  for file in Pulumi.*.yaml; do file=${file#Pulumi.}; compgen -W "${file%.yaml}" -- "$1"; done
-}""",
-    "zsh": """_talos_stacks_names() {
-  local names=(Pulumi.*.yaml(N))
-  compadd -- ${${names#Pulumi.}%.yaml}
-}""",
-}
-"""Shell functions that list the stacks in the current directory."""
-_ABOUT = """Print a completion script for your shell. It completes commands, options and files. In bash and zsh,
-it also completes the names of the stacks in the current directory."""
+_SHELLS = ("bash", "zsh", "fish", "powershell")
+_ABOUT = """Print a completion script for your shell. It completes commands, options, files and the names of the
+project's stacks. Bash must be version 4.4 or newer."""
 _EPILOG = """examples:
   eval "$(talos-stacks completion bash)"        # in ~/.bashrc
   talos-stacks completion zsh > ~/.zfunc/_talos-stacks
   talos-stacks completion fish > ~/.config/fish/completions/talos-stacks.fish"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "completion", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument(
-        "shell", choices=shtab.SUPPORTED_SHELLS, metavar="SHELL", help=f"one of {', '.join(shtab.SUPPORTED_SHELLS)}"
-    )
-
-
-def run(options: argparse.Namespace) -> int:
+@command("completion", help=_ABOUT, epilog=_EPILOG)
+@click.argument("shell", type=click.Choice(_SHELLS), metavar="SHELL", help=f"one of {', '.join(_SHELLS)}")
+def run(_: Options, shell: str) -> int:
     """Print the script."""
-    parser = main.parser()
-    for action in _all_actions(parser):
-        if action.dest == "stack":
-            action.complete = _STACK_COMPLETERS  # type: ignore[attr-defined]
-        elif action.type is Path:
-            action.complete = shtab.DIR if action.metavar == "DIR" else shtab.FILE  # type: ignore[attr-defined]
-    print_verbatim(
-        shtab.complete(parser, shell=options.shell, preamble=_SHELL_FUNCTIONS.get(options.shell, "")).rstrip()
-    )
+    completion = get_completion_class(shell)
+    assert completion  # noqa: S101 - click has all of these shells
+    print_verbatim(completion(root, {}, "talos-stacks", COMPLETION_VARIABLE).source().rstrip())
     return 0
-
-
-def _all_actions(parser: argparse.ArgumentParser) -> Iterator[argparse.Action]:
-    for action in parser._actions:
-        yield action
-        if isinstance(action, argparse._SubParsersAction):
-            for subparser in dict.fromkeys(action.choices.values()):
-                yield from _all_actions(subparser)

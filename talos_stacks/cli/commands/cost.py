@@ -1,13 +1,13 @@
 """`talos-stacks cost`: estimate a stack's monthly cost from its platform's list prices."""
 
-import argparse
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
 from decimal import Decimal
 from typing import Any, Protocol
 
+from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
+from talos_stacks.cli.options import Options, selected_stacks
 from talos_stacks.cli.output.terminal import format_table, print_json, print_result
 from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.cli.project.stackfile import StackFile
@@ -43,14 +43,10 @@ _EPILOG = """examples:
   talos-stacks cost --stack staging --output json"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "cost", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser)
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("cost", help=_ABOUT, epilog=_EPILOG)
+@stack_option()
+@output_option()
+def run(options: Options) -> int:
     """Print a bill for each stack."""
     bills = {stack.name: _build_bill(stack) for stack in selected_stacks(options, clusters=False)}
     if options.output == "json":

@@ -1,6 +1,5 @@
 """`talos-stacks destroy`: destroy a cluster or a foundation."""
 
-import argparse
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -8,8 +7,11 @@ from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 
+import click
+
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.deployed import backend, pulumi, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.foundation import describe_destroyed_foundation, require_unused_foundation
@@ -19,8 +21,8 @@ from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import Options
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, printable
 from talos_stacks.cli.project.checks import conflicts_with_other_stacks
@@ -45,8 +47,10 @@ from talos_stacks.state.own_program import destroyed_machines
 from talos_stacks.topology import Topology
 
 _ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
-as VMs, and removes the secrets from the state. It cannot be undone. First, it saves an etcd snapshot if etcd
-answers, and the machine secrets, both encrypted, unless the stack file has `backup: false`.
+as VMs, and removes the secrets from the state. It cannot be undone.
+
+First, it saves an etcd snapshot if etcd answers, and the machine secrets, both encrypted, unless the stack file
+has `backup: false`.
 
 The nodes are reset without a drain and without a check of etcd's quorum. Bare-metal nodes return to maintenance
 mode, or power off if the stack file says so. Unreachable nodes, and machines that are not the nodes in the state,
@@ -68,26 +72,22 @@ _WITHOUT_PROGRAM = "--run-program=false"
 _UNATTENDED = (_WITHOUT_PROGRAM, "--yes", "--skip-preview", "--non-interactive")
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "destroy", run, about=_ABOUT, epilog=_EPILOG, resumes=True)
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument(
-        "--delete-unchecked-vms",
-        action="store_true",
-        help="delete a Proxmox VE VM by its ID alone if it cannot be read, although it may be another guest",
-    )
-    parser.add_argument("--verbose", action="store_true", help="show Pulumi's output instead of the nodes' steps")
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("destroy", help=_ABOUT, epilog=_EPILOG, resumes=True)
+@stack_option(SINGLE_STACK)
+@click.option(
+    "--delete-unchecked-vms",
+    is_flag=True,
+    help="delete a Proxmox VE VM by its ID alone if it cannot be read, although it may be another guest",
+)
+@click.option("--verbose", is_flag=True, help="show Pulumi's output instead of the nodes' steps")
+@yes_option
+def run(options: Options, delete_unchecked_vms: bool, verbose: bool) -> int:
     """Unprotect everything but a foundation's database and buckets, then run an intended `pulumi destroy`."""
-    _destroy(deployed_stack(options), options)
+    _destroy(deployed_stack(options), options, may_be_unchecked=delete_unchecked_vms, verbose=verbose)
     return 0
 
 
-def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
+def _destroy(stack: StackFile, options: Options, *, may_be_unchecked: bool, verbose: bool) -> None:
     topology = _load_topology(stack)
     checks.reject_migration(topology)
     ask_for_passphrase(stack.name, stack.folder)
@@ -99,16 +99,14 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     resources = StateIndex(exported)
     deployed = checks.require_own_cluster(target, topology, resources)
     effects = list(_describe_effects(stack, resources, deployed))
-    outage = checks.require_removable(
-        target, topology, resources, warn=_warn, may_be_unchecked=options.delete_unchecked_vms
-    )
+    outage = checks.require_removable(target, topology, resources, warn=_warn, may_be_unchecked=may_be_unchecked)
     resets = require_resets(target, topology, resources, deployed, _warn)
     effects += [f"{WARNING_PREFIX}{caution}" for caution in outage.cautions]
     if topology and resources.machines:
         effects += describe_leftovers(stack, exported)
     if deployed.has_imported_secrets or (topology and topology.imported):  # Two stacks may manage the same machines.
         effects += [f"{WARNING_PREFIX}{finding}" for finding in conflicts_with_other_stacks(stack)]
-    effects += checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
+    effects += checks.require_own_vms(resources, outage, may_be_unchecked=may_be_unchecked)
     snapshot = DestroySnapshot.of(target, topology, resources, deployed)
     if snapshot:
         effects.append(f"an etcd snapshot and the machine secrets are saved in {snapshot.target.storage.to} first")
@@ -116,9 +114,9 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
     if not options.yes:  # the question may have waited for hours
-        for warning in checks.require_access(target, resources, may_be_unchecked=options.delete_unchecked_vms):
+        for warning in checks.require_access(target, resources, may_be_unchecked=may_be_unchecked):
             _warn(warning)
-        checks.require_own_vms(resources, outage, may_be_unchecked=options.delete_unchecked_vms)
+        checks.require_own_vms(resources, outage, may_be_unchecked=may_be_unchecked)
         still_expected = require_resets(target, topology, resources, deployed, warn=lambda _: None)
         resets = replace(still_expected, answering=sorted({*resets.answering, *still_expected.answering}))
     require_unused_foundation(stack.name, resources)
@@ -135,7 +133,7 @@ def _destroy(stack: StackFile, options: argparse.Namespace) -> None:
         DEPLOYED_ROSTER: checks.expected_machines(resources, deployed).text,
         **resets.environment,
     }
-    _run_pulumi(stack, _first_targets(topology, resources), environment, verbose=options.verbose)
+    _run_pulumi(stack, _first_targets(topology, resources), environment, verbose=verbose)
 
 
 def _load_topology(stack: StackFile) -> Topology | None:
@@ -168,7 +166,7 @@ def _warn(line: str) -> None:
     print_progress(f"==> {line}")
 
 
-def _recover_abandoned_run(stack: StackFile, options: argparse.Namespace) -> None:
+def _recover_abandoned_run(stack: StackFile, options: Options) -> None:
     """Recover the stack if Pulumi was killed, or has abandoned its steps at a second signal.
 
     The platform finishes an abandoned deletion, and the provider of Proxmox VE fails to delete a VM that is gone.

@@ -1,11 +1,12 @@
 """`talos-stacks diff`: compare machine configs between running nodes, renderings or Git revisions."""
 
-import argparse
 import sys
-from collections.abc import Callable, Iterable
-from dataclasses import asdict, replace
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
+
+import click
 
 from talos_stacks.cli.configs.compare import (
     NodeDifference,
@@ -18,21 +19,21 @@ from talos_stacks.cli.configs.compare import (
 from talos_stacks.cli.configs.render_folders import RenderedConfig, RenderedStack, SecretDifference, diff_secrets
 from talos_stacks.cli.configs.render_folders import read as read_folders
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.decorators import (
+    PATH,
+    SINGLE_STACK,
+    command,
+    node_option,
+    output_option,
+    stack_option,
+    talosconfig_option,
+)
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.node_ports import keep_ports_open
 from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_command,
-    add_node_option,
-    add_output_option,
-    add_stack_option,
-    add_talosconfig_option,
-    resolve_project,
-)
+from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.console.hints import address_hints
@@ -77,31 +78,38 @@ exit codes:
   2  there are differences"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "diff", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, f"all stacks; for running nodes, {SINGLE_STACK}")
-    add_node_option(parser)
-    add_talosconfig_option(parser)
-    parser.add_argument("--from", type=Path, metavar="DIR", dest="old", help="the old directory, written by `render`")
-    parser.add_argument("--to", type=Path, metavar="DIR", dest="new", help="the new directory, written by `render`")
-    parser.add_argument("--from-rev", metavar="REV", help="the old Git revision")
-    parser.add_argument("--to-rev", metavar="REV", help="the new Git revision (default: the working tree)")
-    add_output_option(parser)
+@dataclass(frozen=True, kw_only=True)
+class DiffOptions(Options):
+    """The options of `diff`."""
+
+    node: Sequence[str]
+    old: Path | None
+    new: Path | None
+    from_rev: str | None
+    to_rev: str | None
 
 
-def run(options: argparse.Namespace) -> int:
+@command("diff", help=_ABOUT, epilog=_EPILOG, options=DiffOptions)
+@stack_option(f"all stacks; for running nodes, {SINGLE_STACK}")
+@node_option
+@talosconfig_option
+@click.option("--from", "old", type=PATH, metavar="DIR", help="the old directory, written by `render`")
+@click.option("--to", "new", type=PATH, metavar="DIR", help="the new directory, written by `render`")
+@click.option("--from-rev", metavar="REV", help="the old Git revision")
+@click.option("--to-rev", metavar="REV", help="the new Git revision (default: the working tree)")
+@output_option()
+def run(options: DiffOptions) -> int:
     """Compare, and return 2 if anything differs."""
     if options.old or options.new:
-        _reject_combination(options, "--from and --to", options.from_rev, options.to_rev, options.talosconfig)
+        _reject_combination("--from and --to", options.from_rev, options.to_rev, options.talosconfig)
         if not (options.old and options.new):
             raise CliError("--from DIR and --to DIR must be used together")
-        return _report(options, *_compare_folders(options))
+        return _report(options, *_compare_folders(options, options.old, options.new))
     if options.from_rev or options.to_rev:
-        _reject_combination(options, "--from-rev and --to-rev", options.talosconfig)
+        _reject_combination("--from-rev and --to-rev", options.talosconfig)
         if not options.from_rev:
             raise CliError("--to-rev needs --from-rev")
-        return _report(options, *_compare_revisions(options))
+        return _report(options, *_compare_revisions(options, options.from_rev))
     return _report(options, *_compare_nodes(options))
 
 
@@ -109,8 +117,8 @@ Comparison = tuple[list[NodeDifference], list[SecretDifference], list[str]]
 """The differences per node and per Secret, and the errors of the nodes that could not be compared."""
 
 
-def _compare_folders(options: argparse.Namespace) -> Comparison:
-    old, new = read_folders(options.old), read_folders(options.new)
+def _compare_folders(options: DiffOptions, old_folder: Path, new_folder: Path) -> Comparison:
+    old, new = read_folders(old_folder), read_folders(new_folder)
     if options.stack:
         old, new = ({name: side[name] for name in side if name == options.stack} for side in (old, new))
         if not old and not new:
@@ -135,13 +143,13 @@ def _cause_of_rendered(before: RenderedConfig, after: RenderedConfig) -> Cause:
     return (lambda change: "") if old is None or new is None else cause_finder(lambda: new, lambda: old)
 
 
-def _compare_revisions(options: argparse.Namespace) -> Comparison:
+def _compare_revisions(options: DiffOptions, from_rev: str) -> Comparison:
     folder = resolve_project(options)
-    with revisions.tree(folder, options.from_rev) as old, revisions.tree(folder, options.to_rev) as new:
+    with revisions.tree(folder, from_rev) as old, revisions.tree(folder, options.to_rev) as new:
         names = [options.stack] if options.stack else sorted({*stackfile.names(old), *stackfile.names(new)})
         pairs = [
             (
-                _prepare_revision(name, old, options.from_rev),
+                _prepare_revision(name, old, from_rev),
                 _prepare_revision(name, new, options.to_rev or "working tree"),
             )
             for name in names
@@ -178,7 +186,7 @@ def _compare_stacks(old: PreparedStack | None, new: PreparedStack | None) -> Ite
             yield diff_node(new.stack, name, before, after, cause)
 
 
-def _compare_nodes(options: argparse.Namespace) -> Comparison:
+def _compare_nodes(options: DiffOptions) -> Comparison:
     stack = deployed_stack(options)
     stack_state = None if options.talosconfig else state.read(stack)
     prepared = prepare(stack, state=stack_state)
@@ -225,12 +233,12 @@ def _lazy_origins(prepared: PreparedStack, node: Node) -> Callable[[], OriginsTa
     return lambda: origins_table(prepared.origins(node))
 
 
-def _reject_combination(options: argparse.Namespace, flags: str, *others: Any) -> None:
+def _reject_combination(flags: str, *others: Any) -> None:
     if any(others):
         raise CliError(f"{flags} cannot be combined with other modes; compare directories, revisions or running nodes")
 
 
-def _filter_nodes(options: argparse.Namespace, diffs: list[NodeDifference]) -> list[NodeDifference]:
+def _filter_nodes(options: DiffOptions, diffs: list[NodeDifference]) -> list[NodeDifference]:
     missing = set(options.node) - {diff.node for diff in diffs}
     if missing:
         raise CliError(f"there is no node {', '.join(sorted(missing))} on either side")
@@ -238,7 +246,7 @@ def _filter_nodes(options: argparse.Namespace, diffs: list[NodeDifference]) -> l
 
 
 def _report(
-    options: argparse.Namespace, diffs: list[NodeDifference], secrets: list[SecretDifference], errors: list[str]
+    options: DiffOptions, diffs: list[NodeDifference], secrets: list[SecretDifference], errors: list[str]
 ) -> int:
     secrets = [] if options.node else secrets
     errors = list(map(address_hints, errors))

@@ -1,10 +1,12 @@
 """`talos-stacks draw`: draw a stack's topology."""
 
-import argparse
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
+import click
+
+from talos_stacks.cli.decorators import command, stack_option
+from talos_stacks.cli.options import Options, resolve_project, selected_stacks
 from talos_stacks.cli.output.diagram import Diagram, build_diagram
 from talos_stacks.cli.output.terminal import print_json, print_result, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
@@ -25,19 +27,18 @@ _PAGE_HEADER = """# Topologies
 The stacks of this project, drawn from their stack files by `talos-stacks draw --write`."""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "draw", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser)
-    parser.add_argument(
-        "--output", choices=("mermaid", "text", "json"), default="mermaid", help="output format (default: mermaid)"
-    )
-    parser.add_argument("--write", action="store_true", help=f"write the diagrams of all stacks to {DOCUMENT}")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("draw", help=_ABOUT, epilog=_EPILOG)
+@stack_option()
+@click.option(
+    "--output",
+    type=click.Choice(("mermaid", "text", "json")),
+    default="mermaid",
+    help="output format (default: mermaid)",
+)
+@click.option("--write", is_flag=True, help=f"write the diagrams of all stacks to {DOCUMENT}")
+def run(options: Options, write: bool) -> int:
     """Print the diagrams, or write the page."""
-    if options.write:
+    if write:
         if options.stack:
             raise CliError("--write draws all stacks; omit --stack")
         path = resolve_project(options) / DOCUMENT

@@ -1,12 +1,14 @@
 """`talos-stacks explain`: show which file and line set a machine config value, and what it overrode."""
 
-import argparse
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
+import click
+
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
+from talos_stacks.cli.decorators import command, output_option, stack_option
+from talos_stacks.cli.options import Options, selected_stacks
 from talos_stacks.cli.output.terminal import colorize, print_json, print_verbatim
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
@@ -48,27 +50,23 @@ _MAX_VALUE_LENGTH = 500
 HIDDEN = "(hidden)"
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "explain", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("node", metavar="NODE", help="the node's name")
-    parser.add_argument("path", metavar="PATH", help="the path of the value, such as machine.certSANs")
-    add_stack_option(parser, "the one that has this node")
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("explain", help=_ABOUT, epilog=_EPILOG)
+@click.argument("node_name", metavar="NODE", help="the node's name")
+@click.argument("path", help="the path of the value, such as machine.certSANs")
+@stack_option("the one that has this node")
+@output_option()
+def run(options: Options, node_name: str, path: str) -> int:
     """Explain one path in one node's machine config."""
-    prepared = prepare(_select_stack(options))
-    node = prepared.node(options.node)
+    prepared = prepare(_select_stack(options, node_name))
+    node = prepared.node(node_name)
     origins = prepared.origins(node)
     sampled = prepared.sampled_paths(node)
-    entries = [_without_sample(entry, sampled) for entry in _explain_path(origins, options.path.rstrip("."))]
+    entries = [_without_sample(entry, sampled) for entry in _explain_path(origins, path.rstrip("."))]
     if not entries:
-        deleted_paths = (format_config_path(title, path) for title, path, _ in origins.removed)
-        similar = similar_paths(origins.documents, options.path, deleted_paths)
+        deleted_paths = (format_config_path(title, removed) for title, removed, _ in origins.removed)
+        similar = similar_paths(origins.documents, path, deleted_paths)
         hint = f"; similar paths: {with_all_markers(', '.join(similar))}" if similar else ""
-        raise CliError(f"{node.name} has no value at {options.path}, and no patch deletes one{hint}")
+        raise CliError(f"{node.name} has no value at {path}, and no patch deletes one{hint}")
     if options.output == "json":
         print_json(
             {"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]},
@@ -126,18 +124,18 @@ def _is_at(location: ConfigPath, text: str) -> bool:
     return False
 
 
-def _select_stack(options: argparse.Namespace) -> StackFile:
+def _select_stack(options: Options, node_name: str) -> StackFile:
     """Return the stack that --stack names, or the only one that has the node."""
     stacks = selected_stacks(options)
     if len(stacks) == 1:
         return stacks[0]
-    matches = [stack for stack in stacks if options.node in set(_node_names(stack.cluster))]
+    matches = [stack for stack in stacks if node_name in set(_node_names(stack.cluster))]
     if len(matches) == 1:
         return matches[0]
     names = ", ".join(stack.name for stack in matches or stacks)
     if matches:
-        raise CliError(f"several stacks have a node {options.node}: {names}; choose one with --stack")
-    raise CliError(f"no stack has a node {options.node}; the stacks are {names}")
+        raise CliError(f"several stacks have a node {node_name}: {names}; choose one with --stack")
+    raise CliError(f"no stack has a node {node_name}; the stacks are {names}")
 
 
 def _node_names(cluster: Any) -> Iterator[str]:

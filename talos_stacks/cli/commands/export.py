@@ -1,16 +1,18 @@
 """`talos-stacks export`: write the files needed to manage a cluster with talosctl alone."""
 
-import argparse
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+
+import click
 
 from talos_stacks.cli.commands.render import patch_files
 from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core.environment import qualify
@@ -52,15 +54,11 @@ _EPILOG = """examples:
   talos-stacks export --stack prod --out prod-files"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "export", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument("--out", type=Path, metavar="DIR", required=True, help="the directory to write to")
-    parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("export", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@click.option("--out", type=PATH, metavar="DIR", required=True, help="the directory to write to")
+@click.option("--force", is_flag=True, help="overwrite existing files that differ")
+def run(options: Options, out: Path, force: bool) -> int:
     """Read the state, and write all of the files or none."""
     stack = deployed_stack(options)
     stack_state = state.read(stack)
@@ -73,10 +71,8 @@ def run(options: argparse.Namespace) -> int:
     configs = _applied_configs(stack_state)
     pending = list(_pending_changes(prepared, stack_state, configs))
     files = {README: _readme(prepared, stack_state, pending), **dict(_files(prepared, stack_state, configs))}
-    write_all(files, options.out, force=options.force, private=files)
-    print_result(
-        f"wrote {plural(len(files), 'file')} to {options.out}; {options.out / README} explains how to use them"
-    )
+    write_all(files, out, force=force, private=files)
+    print_result(f"wrote {plural(len(files), 'file')} to {out}; {out / README} explains how to use them")
     for change in pending:
         warn(f"not deployed: {change}")
     if lenient := [node.name for node in prepared.plan.topology.nodes if not prepared.works_with_talosctl(node)]:

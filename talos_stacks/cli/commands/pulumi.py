@@ -1,9 +1,12 @@
 """`talos-stacks pulumi`: run the Pulumi that talos-stacks uses."""
 
-import argparse
+from collections.abc import Sequence
 
-from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.engine import command
+import click
+
+from talos_stacks.cli.decorators import command
+from talos_stacks.cli.options import Options
+from talos_stacks.engine import command as wrapper
 from talos_stacks.project import find_project
 from talos_stacks.project.environment import restore_environment
 from talos_stacks.project.manual import restore_manual
@@ -23,19 +26,10 @@ exit codes:
   1  error; if Pulumi ran, its own exit code"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "pulumi", run, about=_ABOUT, epilog=_EPILOG, with_project=False)
-    parser.add_argument(
-        "words",
-        nargs=argparse.REMAINDER,
-        metavar="ARGUMENT",
-        help="Pulumi's arguments; a leading option needs -- first",
-    )
-
-
-def run(options: argparse.Namespace) -> int:
+@command("pulumi", help=_ABOUT, epilog=_EPILOG, with_project=False, context_settings={"allow_interspersed_args": False})
+@click.argument("words", nargs=-1, metavar="[ARGUMENT]...", help="Pulumi's arguments; a leading option needs -- first")
+def run(_: Options, words: Sequence[str]) -> int:
     """Replace this process with Pulumi, or return an exit code."""
     restore_environment(find_project())
     restore_manual(find_project())
-    return command.main(options.words[1:] if options.words[:1] == ["--"] else options.words)
+    return wrapper.main(list(words))

@@ -1,16 +1,18 @@
 """`talos-stacks reboot`: reboot nodes through the gates of a rollout."""
 
-import argparse
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from functools import partial
 
+import click
+
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import Options
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.plan_text import format_batches
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
@@ -34,24 +36,20 @@ _EPILOG = """examples:
 _STOPPED = "no further node is rebooted"
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "reboot", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("nodes", metavar="NODE", nargs="*", help="a node's name in the stack file")
-    parser.add_argument("--all", action="store_true", help="reboot every node")
-    add_stack_option(parser, SINGLE_STACK)
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("reboot", help=_ABOUT, epilog=_EPILOG)
+@click.argument("nodes", nargs=-1, metavar="[NODE]...", help="a node's name in the stack file")
+@click.option("--all", "all_nodes", is_flag=True, help="reboot every node")
+@stack_option(SINGLE_STACK)
+@yes_option
+def run(options: Options, nodes: Sequence[str], all_nodes: bool) -> int:
     """Show the batches, confirm, and reboot the nodes."""
-    if bool(options.nodes) == options.all:
+    if bool(nodes) == all_nodes:
         raise CliError("name the nodes to reboot, or use --all, but not both")
     # The gates of a rollout query every node, at its address in the stack file.
-    workers = Aspect.ALL if options.all else Aspect.ADDRESS | Aspect.ROLE
-    context = load_context(options, Requirements(options.nodes, Aspect.ALL, workers, cluster_name=True))
+    workers = Aspect.ALL if all_nodes else Aspect.ADDRESS | Aspect.ROLE
+    context = load_context(options, Requirements(nodes, Aspect.ALL, workers, cluster_name=True))
     deployed = context.state.nodes if context.state else {}
-    names = _select_nodes(context, options.nodes, deployed)
+    names = _select_nodes(context, nodes, deployed)
     lock = CommandLock(context, _STOPPED, pulumi_executable())
     cluster, batches = context.topology.name, list(RolloutOrder.of(context.topology).batches(names))
     lines = format_batches(batches) or names

@@ -1,13 +1,15 @@
 """`talos-stacks render`: write each node's patches and machine config to a directory."""
 
-import argparse
 import json
 import signal
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import dataclass
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
+
+import click
 
 from talos_stacks.cli.configs.render_folders import (
     BOOTSTRAP_FILE,
@@ -22,15 +24,8 @@ from talos_stacks.cli.configs.render_folders import (
     write,
 )
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.options import (
-    Parsers,
-    add_command,
-    add_node_option,
-    add_output_option,
-    add_stack_option,
-    resolve_project,
-    selected_stacks,
-)
+from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
+from talos_stacks.cli.options import Options, resolve_project, selected_stacks
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console import terminal_clock
@@ -73,30 +68,30 @@ _fork_tasks: list[Callable[[], dict[str, str]]] = []
 """The task of a forked process. It inherits the task, because a plan cannot be pickled."""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "render", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser)
-    add_node_option(parser)
-    parser.add_argument(
-        "--out",
-        type=Path,
-        metavar="DIR",
-        help="the output directory; without --stack, DIR/<stack> (default: out/<stack>)",
-    )
-    parser.add_argument(
-        "--show-secrets", action="store_true", help="write real secrets instead of placeholders, with file mode 0600"
-    )
-    parser.add_argument(
-        "--origins",
-        action=argparse.BooleanOptionalAction,
-        default=True,
-        help="write origins.json, which lets `diff` name the patch behind a change; --no-origins is faster",
-    )
-    add_output_option(parser)
+@dataclass(frozen=True, kw_only=True)
+class RenderOptions(Options):
+    """The options of `render`."""
+
+    node: Sequence[str]
+    out: Path | None
+    show_secrets: bool
+    origins: bool
 
 
-def run(options: argparse.Namespace) -> int:
+@command("render", help=_ABOUT, epilog=_EPILOG, options=RenderOptions)
+@stack_option()
+@node_option
+@click.option(
+    "--out", type=PATH, metavar="DIR", help="the output directory; without --stack, DIR/<stack> (default: out/<stack>)"
+)
+@click.option("--show-secrets", is_flag=True, help="write real secrets instead of placeholders, with file mode 0600")
+@click.option(
+    "--origins/--no-origins",
+    default=True,
+    help="write origins.json, which lets `diff` name the patch behind a change; --no-origins is faster",
+)
+@output_option()
+def run(options: RenderOptions) -> int:
     """Render the selected stacks, either all or none."""
     stacks = selected_stacks(options)
     if options.node and len(stacks) > 1:
@@ -122,7 +117,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _render_stack(stack: StackFile, options: argparse.Namespace) -> tuple[PreparedStack, dict[str, str]]:
+def _render_stack(stack: StackFile, options: RenderOptions) -> tuple[PreparedStack, dict[str, str]]:
     """Validate a stack and render its files. A fork renders those of a large stack during the checks."""
     if options.show_secrets:
         prepared = _prepare_with_secrets(stack)
@@ -173,7 +168,7 @@ def _prepare_with_secrets(stack: StackFile) -> PreparedStack:
     return prepared.with_secrets(deployed)
 
 
-def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[str, str]:
+def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, str]:
     """Return the content of each file of a rendering, by relative path."""
     hide = (lambda text: text) if options.show_secrets else cache(with_all_markers)
     manifest = {
@@ -219,7 +214,7 @@ def patch_files(patches: tuple[Patch, ...]) -> Iterator[tuple[str, Patch]]:
         yield f"{number:02}-{patch.source.replace('/', '-').removesuffix('.j2')}", patch
 
 
-def _output_folder(options: argparse.Namespace, stack: str) -> Path:
+def _output_folder(options: RenderOptions, stack: str) -> Path:
     if options.out is None:
         return resolve_project(options) / "out" / stack
     out = Path(options.out.absolute())

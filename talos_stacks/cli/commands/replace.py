@@ -1,17 +1,17 @@
 """`talos-stacks replace NODE`: rebuild a node under the same name and address."""
 
-import argparse
+import click
 
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.deployed import backend, pulumi
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.deployed.replacements import ReplacementMarker, urns_to_replace
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
-from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
@@ -38,22 +38,16 @@ _EPILOG = """examples:
   talos-stacks replace talos-worker-01 --stack homelab --yes"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "replace", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
-    add_stack_option(parser, SINGLE_STACK)
-    add_yes_option(parser)
-    parser.add_argument(
-        "--power-cycle", action="store_true", help="let the node's BMC cut the power of a server that hangs"
-    )
-    parser.add_argument("--again", action="store_true", help="erase the new machine of an unfinished replacement too")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("replace", help=_ABOUT, epilog=_EPILOG)
+@click.argument("node", help="the node's name in the stack file")
+@stack_option(SINGLE_STACK)
+@yes_option
+@click.option("--power-cycle", is_flag=True, help="let the node's BMC cut the power of a server that hangs")
+@click.option("--again", is_flag=True, help="erase the new machine of an unfinished replacement too")
+def run(options: Options, node: str, power_cycle: bool, again: bool) -> int:
     """Run `pulumi up --replace` on the machine's resources, or on its Membership if it has none."""
-    stack, node = selected_stack(options), options.node
-    environment = power_cycle_environment(stack, [node] if options.power_cycle else [])
+    stack = selected_stack(options)
+    environment = power_cycle_environment(stack, [node] if power_cycle else [])
     state = open_stack(stack, yes=options.yes, may_create=False)
     marker = ReplacementMarker(backend.pulumi_stack(stack), node)
     unfinished_since = marker.unfinished_since()
@@ -63,7 +57,7 @@ def run(options: argparse.Namespace) -> int:
     if not deployed.is_bootstrapped:
         environment |= _before_bootstrap(stack, deployed)
 
-    began = None if options.again else unfinished_since
+    began = None if again else unfinished_since
     urns = urns_to_replace(state, node, began)
     if urns:
         pulumi.migrate_state(stack)

@@ -1,21 +1,17 @@
 """`talos-stacks reset NODE`: remove a node from the cluster and return it to maintenance mode."""
 
-import argparse
+from collections.abc import Sequence
 
+import click
+
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.kubeadm_machines import forget_workloads, revert_removals
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.pulumi import reaching_reset_nodes
 from talos_stacks.cli.deployed.snapshots import back_up_before
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_command,
-    add_stack_option,
-    add_talosconfig_option,
-    selected_stack,
-)
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import Options, selected_stack
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
@@ -54,33 +50,29 @@ _KEPT_DISK = (
 )
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "reset", run, about=_ABOUT, epilog=_EPILOG, resumes=True)
-    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    parser.add_argument(
-        "--system-labels-to-wipe",
-        metavar="LABEL",
-        action="append",
-        help="a system partition to wipe; repeatable, and STATE must be included (default: rollout.reset)",
-    )
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("reset", help=_ABOUT, epilog=_EPILOG, resumes=True)
+@click.argument("node_name", metavar="NODE", help="the node's name in the stack file")
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@click.option(
+    "--system-labels-to-wipe",
+    multiple=True,
+    metavar="LABEL",
+    help="a system partition to wipe; repeatable, and STATE must be included (default: rollout.reset)",
+)
+@yes_option
+def run(options: Options, node_name: str, system_labels_to_wipe: Sequence[str]) -> int:
     """Confirm, then remove and reset the node."""
     if options.talosconfig:  # Without the state, the cloud's secret is not available.
-        return _reset(options, set())
+        return _reset(options, node_name, system_labels_to_wipe, set())
     with reaching_reset_nodes(selected_stack(options)) as resetting:
-        return _reset(options, resetting)
+        return _reset(options, node_name, system_labels_to_wipe, resetting)
 
 
-def _reset(options: argparse.Namespace, resetting: set[str]) -> int:
-    context = load_context(options, Requirements(targets=[options.node], cluster_name=True))
-    node = find_node(context.topology, options.node)
-    labels = tuple(options.system_labels_to_wipe or context.topology.rollout.reset.system_labels_to_wipe)
+def _reset(options: Options, node_name: str, chosen_labels: Sequence[str], resetting: set[str]) -> int:
+    context = load_context(options, Requirements(targets=[node_name], cluster_name=True))
+    node = find_node(context.topology, node_name)
+    labels = tuple(chosen_labels or context.topology.rollout.reset.system_labels_to_wipe)
     if labels and "STATE" not in labels:
         raise CliError("without STATE, the node keeps its machine config and rejoins; add STATE")
     lock, step = CommandLock(context), f"reset of {node.name}"

@@ -1,18 +1,19 @@
 """`talos-stacks rotate-ca`: rotate the Talos or Kubernetes CA of a running cluster."""
 
-import argparse
 from contextlib import ExitStack
 from pathlib import Path
+
+import click
 
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.labs import pulumi_config_file, resume_command
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
-from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.cli.project.stackfile import read
@@ -40,20 +41,16 @@ _EPILOG = """examples:
   talos-stacks rotate-ca kubernetes --stack homelab --yes"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "rotate-ca", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("ca", choices=CA_KINDS, help="the CA to rotate")
-    add_stack_option(parser, SINGLE_STACK)
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("rotate-ca", help=_ABOUT, epilog=_EPILOG)
+@click.argument("ca", type=click.Choice(CA_KINDS), help="the CA to rotate", metavar="CA")
+@stack_option(SINGLE_STACK)
+@yes_option
+def run(options: Options, ca: str) -> int:
     """Rotate the selected CA."""
-    return rotate(options, options.ca)
+    return rotate(options, ca)
 
 
-def rotate(options: argparse.Namespace, kind: str) -> int:
+def rotate(options: Options, kind: str) -> int:
     """Increment a rotation counter, unless a rotation is still pending, and update the stack. Return the exit code."""
     stack = deployed_stack(options)
     topology = load_topology(stack)

@@ -1,10 +1,8 @@
 """`talos-stacks rotate-token`: rotate the bootstrap token that new nodes join with."""
 
-import argparse
-
 from talos_stacks.cli.commands.rotate_ca import rotate
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
-from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
+from talos_stacks.cli.options import Options
 from talos_stacks.state.properties import TOKEN
 
 _ABOUT = """Revoke the bootstrap token of a running cluster, and give all nodes a new one. The command shows the plan
@@ -20,13 +18,9 @@ _EPILOG = """examples:
   talos-stacks rotate-token --stack homelab --yes"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "rotate-token", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("rotate-token", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@yes_option
+def run(options: Options) -> int:
     """Rotate the token."""
     return rotate(options, TOKEN)

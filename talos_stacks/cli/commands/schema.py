@@ -1,11 +1,13 @@
 """`talos-stacks schema`: print the JSON schema of stack files, for editors."""
 
-import argparse
 import json
 from functools import cache
 from pathlib import Path
 
-from talos_stacks.cli.options import Parsers, add_command, resolve_project
+import click
+
+from talos_stacks.cli.decorators import command
+from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.terminal import print_result, print_verbatim
 from talos_stacks.topology.schema import stack_schema
 
@@ -18,15 +20,11 @@ _EPILOG = """examples:
   talos-stacks schema --write"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "schema", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("--write", action="store_true", help=f"write the schema to {FILE} instead")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("schema", help=_ABOUT, epilog=_EPILOG)
+@click.option("--write", is_flag=True, help=f"write the schema to {FILE} instead")
+def run(options: Options, write: bool) -> int:
     """Print the schema, or write it."""
-    if options.write:
+    if write:
         path = resolve_project(options) / FILE
         path.parent.mkdir(exist_ok=True)
         path.write_text(schema_text(), encoding="utf-8")

@@ -1,9 +1,11 @@
 """`talos-stacks stacks`: list the stacks that `--all` selects, in their order."""
 
-import argparse
 from typing import Any
 
-from talos_stacks.cli.options import Parsers, add_command, add_output_option, resolve_project
+import click
+
+from talos_stacks.cli.decorators import command, output_option
+from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stack_order import StackOrder
 
@@ -21,19 +23,15 @@ exit codes:
   2  a stack file or the order is invalid; the stacks are still listed"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "stacks", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("--with-backup", action="store_true", help="list only the clusters that have `backup`")
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("stacks", help=_ABOUT, epilog=_EPILOG)
+@click.option("--with-backup", is_flag=True, help="list only the clusters that have `backup`")
+@output_option()
+def run(options: Options, with_backup: bool) -> int:
     """Print the stacks."""
     order = StackOrder.read(resolve_project(options))
     order.warn_of_ignored_files()
     entries = [_entry(order, name) for name in order.names]
-    if options.with_backup:
+    if with_backup:
         entries = [entry for entry in entries if entry["backup"]]
     if options.output == "json":
         print_json({"stacks": entries})

@@ -1,13 +1,16 @@
 """`talos-stacks wipe NODE DISK`: wipe data disks on a node that stays in the cluster."""
 
-import argparse
+from collections.abc import Sequence
+
+import click
 
 from talos_stacks.cli.commands.reset import find_node
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import Options
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
@@ -27,27 +30,24 @@ _EPILOG = """examples:
   talos-stacks wipe talos-worker-01 S5GXNF0R301234 naa.5000c500a1b2c3d4 --stack homelab --yes"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "wipe", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
-    parser.add_argument(
-        "disks",
-        metavar="DISK",
-        nargs="+",
-        help="/dev/NAME, a serial, a WWID or a bus path; see `talosctl get disks`",
-    )
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("wipe", help=_ABOUT, epilog=_EPILOG)
+@click.argument("node_name", metavar="NODE", help="the node's name in the stack file")
+@click.argument(
+    "disks",
+    nargs=-1,
+    required=True,
+    metavar="DISK...",
+    help="/dev/NAME, a serial, a WWID or a bus path; see `talosctl get disks`",
+)
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@yes_option
+def run(options: Options, node_name: str, disks: Sequence[str]) -> int:
     """Confirm, wipe the disks, and wait until the node is healthy again."""
-    context = load_context(options, Requirements(targets=[options.node], cluster_name=True))
-    node = find_node(context.topology, options.node)
+    context = load_context(options, Requirements(targets=[node_name], cluster_name=True))
+    node = find_node(context.topology, node_name)
     lock = CommandLock(context)
-    spec = Wipe(**outage_fields(context.topology, node, context.members), disks=tuple(options.disks))
+    spec = Wipe(**outage_fields(context.topology, node, context.members), disks=tuple(disks))
     plan = run_async(lambda: plan_wipe(spec, context.credentials, print_progress))
     lines = _describe_plan(f"{node.name} ({node.address})", plan)
     if not plan.resumed:
@@ -58,7 +58,7 @@ def run(options: argparse.Namespace) -> int:
             run_async(lambda: wipe(spec, context.credentials, print_progress, plan))
             open_work = find_open_work(context)
     except (CliError, KeyboardInterrupt):
-        words = ["wipe", node.name, *(plan.stable_names or options.disks)]
+        words = ["wipe", node.name, *(plan.stable_names or disks)]
         flags = ["--talosconfig", str(options.talosconfig)] if options.talosconfig else []
         print_progress(f"to continue, run: {resume_command(context.stack, options.project, words, flags)}")
         raise

@@ -1,6 +1,5 @@
 """Load the stack file, the state and the credentials for commands that contact a running cluster."""
 
-import argparse
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +10,7 @@ from typing import Any, TypeVar
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.node_ports import keep_ports_open
 from talos_stacks.cli.deployed.program_topology import deployed_stack
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
@@ -114,7 +114,7 @@ class ClusterContext:
             raise CliError("\n".join([*problems, f"nothing was changed in {self.stack.name}"]))
 
 
-def load_context(options: argparse.Namespace, requirements: Requirements | None = None) -> ClusterContext:
+def load_context(options: Options, requirements: Requirements | None = None) -> ClusterContext:
     """Read the stack file and the state, and compare them with each other and with the cluster. Raises CliError.
 
     A gateway's ports to the nodes stay open until ``options.cleanup`` closes.
@@ -122,7 +122,7 @@ def load_context(options: argparse.Namespace, requirements: Requirements | None 
     stack = deployed_stack(options)
     topology = load_topology(stack)
     deployed: DeployedState | None
-    if getattr(options, "talosconfig", None):
+    if options.talosconfig:
         credentials = running_configs.read_talosconfig(options.talosconfig)
         deployed = state.read_if_available(stack)
         if deployed and not _is_issued_by(credentials, deployed):

@@ -1,10 +1,10 @@
 """Open the gateway's ports for a command that calls the nodes, if the stack keeps them closed."""
 
-import argparse
 import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
@@ -40,7 +40,7 @@ def note_closed_ports(topology: Topology) -> None:
         )
 
 
-def keep_ports_open(options: argparse.Namespace, stack: StackFile, topology: Topology) -> None:
+def keep_ports_open(options: Options, stack: StackFile, topology: Topology) -> None:
     """Keep the ports to the deployed nodes open until the command ends. Raises CliError."""
     if has_closed_ports(topology):
         options.cleanup.enter_context(reaching_nodes(stack, topology))

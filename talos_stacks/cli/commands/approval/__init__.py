@@ -1,11 +1,13 @@
 """`talos-stacks approval`: name the plans of a GitHub Actions run, or fetch the plans that were approved."""
 
-import argparse
 import os
+
+import click
 
 from talos_stacks.cli.commands.approval.workflow_run import PlanId, WorkflowRun, digest_states
 from talos_stacks.cli.commands.comment.host import GitHostError, client_for_ci
-from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project
+from talos_stacks.cli.decorators import command, stack_option
+from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.core.errors import CliError
@@ -28,14 +30,10 @@ _EPILOG = """examples:
 """
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "approval", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser)
-    parser.add_argument("--fetch", metavar="ID", help="check the approval of these plans, and download them")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("approval", help=_ABOUT, epilog=_EPILOG)
+@stack_option()
+@click.option("--fetch", metavar="ID", help="check the approval of these plans, and download them")
+def run(options: Options, fetch: str | None) -> int:
     """Print the ID of this run's plans, or fetch the approved ones."""
     if not os.environ.get("GITHUB_ACTIONS"):
         raise CliError("this command runs only in GitHub Actions; elsewhere, confirm with `talos-stacks up`")
@@ -45,12 +43,12 @@ def run(options: argparse.Namespace) -> int:
     try:
         with client_for_ci(os.environ) as host:
             this_run = WorkflowRun(host, os.environ, folder)
-            if options.fetch is None:
+            if fetch is None:
                 for path in this_run.stopped_schedules():
                     print_progress(f"::warning::GitHub has disabled the schedule of {path}; enable it under Actions")
                 print_result(str(PlanId(this_run.id, this_run.attempt, digest_states(stacks))))
             else:
-                this_run.fetch_approved(PlanId.parse(options.fetch), stacks)
+                this_run.fetch_approved(PlanId.parse(fetch), stacks)
     except GitHostError as error:
         raise CliError(str(error)) from None
     return 0

@@ -1,13 +1,13 @@
 """`talos-stacks comment`: post or update a merge request comment or an issue from a CI pipeline."""
 
-import argparse
 import os
-import sys
-from pathlib import Path
 from typing import NoReturn
 
+import click
+
 from talos_stacks.cli.commands.comment.host import GitHostClient, GitHostError, client_for_ci, first_line
-from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.decorators import command
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_progress, print_verbatim
 from talos_stacks.core.errors import CliError
 from talos_stacks.project.texts import read_input
@@ -30,21 +30,17 @@ _EPILOG = """examples:
 _TOO_LONG = "**This text is too long to post, so none of it is shown here. Read it in the log of the failed job.**"
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "comment", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("file", metavar="FILE", help="the file with the text, or - for standard input")
-    parser.add_argument("--issue", metavar="TITLE", help="write to the issue with this title instead")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("comment", help=_ABOUT, epilog=_EPILOG)
+@click.argument("file", help="the file with the text, or - for standard input")
+@click.option("--issue", metavar="TITLE", help="write to the issue with this title instead")
+def run(options: Options, file: str, issue: str | None) -> int:
     """Post the text, or update what an earlier pipeline posted."""
-    text = read_input(options.file)
+    text = read_input(file)
     try:
         with client_for_ci(os.environ) as host:
             if len(text) > host.max_length:
-                _post_notice(host, text, options.issue)
-            print_progress(_post(host, text, options.issue))
+                _post_notice(host, text, issue)
+            print_progress(_post(host, text, issue))
     except GitHostError as error:
         raise CliError(str(error)) from None
     return 0

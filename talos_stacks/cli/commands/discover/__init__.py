@@ -1,11 +1,13 @@
 """`talos-stacks discover`: read the hardware of booted machines, and write their nodes into the stack file."""
 
-import argparse
 import json
 import os
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
+
+import click
 
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, format_machines, plain
 from talos_stacks.cli.commands.discover.nodes import (
@@ -19,18 +21,10 @@ from talos_stacks.cli.commands.discover.nodes import (
 from talos_stacks.cli.commands.discover.scan import Scan, parse_targets, scan
 from talos_stacks.cli.commands.discover.settings import ask_for_disk
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
+from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.deployed import labs, running_configs, state
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    add_talosconfig_option,
-    selected_stack,
-    selected_stack_ref,
-)
-from talos_stacks.cli.output.terminal import print_markup, print_progress, print_result, print_verbatim, warn
+from talos_stacks.cli.options import Options, selected_stack, selected_stack_ref
+from talos_stacks.cli.output.terminal import print_progress, print_result, print_verbatim, warn
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.write_files import write_inventory
 from talos_stacks.clients.talos import Credentials
@@ -67,21 +61,27 @@ exit codes:
   2  a named address was not read, or --write left something for you to correct"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "discover", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument(
-        "targets", metavar="ADDRESS", nargs="*", help="an IP address or a subnet (default: the stack's nodes)"
-    )
-    parser.add_argument("--write", action="store_true", help="add or complete the nodes of a bare-metal stack")
-    parser.add_argument("--boot", action="store_true", help="first boot the nodes that have a bmc but no installDisk")
-    parser.add_argument("--role", metavar="NAME", help="the role of the nodes that --write adds (default: worker)")
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    add_output_option(parser)
+@dataclass(frozen=True, kw_only=True)
+class DiscoverOptions(Options):
+    """The options of `discover`."""
+
+    targets: Sequence[str]
+    write: bool
+    boot: bool
+    role: str | None
 
 
-def run(options: argparse.Namespace) -> int:
+@command("discover", help=_ABOUT, epilog=_EPILOG, options=DiscoverOptions)
+@click.argument(
+    "targets", nargs=-1, metavar="[ADDRESS]...", help="an IP address or a subnet (default: the stack's nodes)"
+)
+@click.option("--write", is_flag=True, help="add or complete the nodes of a bare-metal stack")
+@click.option("--boot", is_flag=True, help="first boot the nodes that have a bmc but no installDisk")
+@click.option("--role", metavar="NAME", help="the role of the nodes that --write adds (default: worker)")
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@output_option()
+def run(options: DiscoverOptions) -> int:
     """Read and show the machines, and write them with --write."""
     targets = parse_targets(options.targets)
     named = [address for address, is_named in targets.items() if is_named]
@@ -113,7 +113,7 @@ def run(options: argparse.Namespace) -> int:
     return 0 if is_complete and not any(targets[item.address] or item.address in nodes for item in found.unread) else 2
 
 
-def _stack(options: argparse.Namespace) -> StackFile | None:
+def _stack(options: DiscoverOptions) -> StackFile | None:
     """Return the selected stack. Reading named addresses needs none, not even a project."""
     is_named = options.stack or options.project or os.environ.get("PULUMI_STACK")
     if options.targets and not (is_named or options.write or options.boot):
@@ -135,7 +135,7 @@ def _check_writable(stack: StackFile, role: str) -> None:
         raise CliError(f"--role {role}: {name} has no such role; use {join_names(roles, conjunction='or')}")
 
 
-def _credentials(options: argparse.Namespace, stack: StackFile) -> Sequence[Credentials]:
+def _credentials(options: DiscoverOptions, stack: StackFile) -> Sequence[Credentials]:
     if options.talosconfig:
         return [running_configs.read_talosconfig(options.talosconfig)]
     deployed = state.read(stack)

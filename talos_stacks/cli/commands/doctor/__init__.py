@@ -1,8 +1,6 @@
 """`talos-stacks doctor`: check tools, backend and connectivity before the first `up`."""
 
-import argparse
-import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from itertools import chain
@@ -22,15 +20,9 @@ from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_fact
 from talos_stacks.cli.commands.doctor.platform import check_platform
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
-from talos_stacks.cli.options import (
-    Parsers,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    named_stack,
-    resolve_project,
-)
+from talos_stacks.cli.options import Options, named_stack, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.engine.passphrase import ask_for_passphrase
@@ -89,14 +81,10 @@ _STATES = {
 """The ``state`` in the JSON output, the mark and its color."""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "doctor", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, "PULUMI_STACK, or the project's only stack")
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("doctor", help=_ABOUT, epilog=_EPILOG)
+@stack_option("PULUMI_STACK, or the project's only stack")
+@output_option()
+def run(options: Options) -> int:
     """Run all checks concurrently and print their results."""
     folder = resolve_project(options)
     names, name = stack_names(folder), named_stack(options)

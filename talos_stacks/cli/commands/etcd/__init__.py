@@ -1,9 +1,8 @@
 """`talos-stacks etcd`: inspect, back up, defragment and restore etcd."""
 
 from talos_stacks.cli.commands.etcd import decrypt, defragment, disarm, key, rejoin, restore, snapshot, status
-from talos_stacks.cli.options import EXIT_CODES, Parsers, add_command_group
+from talos_stacks.cli.usage import EXIT_CODES, Group
 
-_COMMANDS = (snapshot, status, defragment, disarm, rejoin, restore, decrypt, key)
 _ABOUT = """Inspect, back up, defragment and restore a stack's etcd cluster, which stores all Kubernetes objects.
 
 Credentials come from the Pulumi state, or from --talosconfig. The minimum role is os:reader for status,
@@ -17,6 +16,9 @@ _EPILOG = f"""examples:
   2  `etcd status` found a problem"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command and its subcommands."""
-    add_command_group(parsers, "etcd", _COMMANDS, about=_ABOUT, epilog=_EPILOG)
+group = Group(
+    "etcd",
+    commands=[snapshot.run, status.run, defragment.run, disarm.run, rejoin.run, restore.run, decrypt.run, key.run],
+    help=_ABOUT,
+    epilog=_EPILOG,
+)

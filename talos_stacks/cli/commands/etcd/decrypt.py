@@ -1,16 +1,18 @@
 """`talos-stacks etcd decrypt`: verify a snapshot and write it in plaintext, for etcdutl or a rehearsal."""
 
-import argparse
 import os
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import BinaryIO
 
+import click
+
+from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
 from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
@@ -32,20 +34,9 @@ _EPILOG = """examples:
   etcdutl snapshot status prod.db"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "decrypt", run, summary="verify and decrypt a snapshot", about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument("snapshot", metavar="SNAPSHOT", help="a file or an s3:// URL")
-    parser.add_argument("file", type=Path, metavar="FILE", help="the output file, which must not exist")
-    add_identity_option(parser)
-
-
-def add_identity_option(parser: argparse.ArgumentParser) -> None:
-    """Add --identity."""
-    parser.add_argument(
-        "--identity", type=Path, metavar="FILE", help="decrypt with this age identity instead of the stack's"
-    )
+identity_option = click.option(
+    "--identity", type=PATH, metavar="FILE", help="decrypt with this age identity instead of the stack's"
+)
 
 
 def read_identity(file: Path) -> str:
@@ -56,16 +47,21 @@ def read_identity(file: Path) -> str:
         raise CliError(f"cannot read {file}; pass a file written by age-keygen") from None
 
 
-def run(options: argparse.Namespace) -> int:
+@command("decrypt", short_help="verify and decrypt a snapshot", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@click.argument("snapshot", help="a file or an s3:// URL")
+@click.argument("file", type=PATH, help="the output file, which must not exist")
+@identity_option
+def run(options: Options, snapshot: str, file: Path, identity: Path | None) -> int:
     """Verify the snapshot, then write it."""
     stack = with_program_topology(selected_stack(options), export_if_possible)
     topology = load_topology(stack)
     storage = storage_for(topology, Path())
-    if options.identity:
-        identities = iter([read_identity(options.identity)])
+    if identity:
+        identities = iter([read_identity(identity)])
     else:
-        identities = _own_identities(stack, topology, replace(storage, to=options.snapshot.rpartition("/")[0] or "."))
-    return run_async(lambda: _decrypt(storage, options.snapshot, identities, options.file))
+        identities = _own_identities(stack, topology, replace(storage, to=snapshot.rpartition("/")[0] or "."))
+    return run_async(lambda: _decrypt(storage, snapshot, identities, file))
 
 
 def _own_identities(stack: StackFile, topology: Topology, beside: SnapshotStorage) -> Iterator[str]:

@@ -1,11 +1,12 @@
 """`talos-stacks etcd defragment`: reclaim free space in the etcd database, one member at a time."""
 
-import argparse
+import click
 
 from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health import etcd_maintenance
@@ -27,29 +28,17 @@ _EPILOG = """examples:
   talos-stacks etcd defragment --stack prod --disarm     # after NOSPACE, so that etcd accepts writes again"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers,
-        "defragment",
-        run,
-        summary="reclaim free space in the database",
-        about=_ABOUT,
-        epilog=_EPILOG,
-        resumes=True,
-    )
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    parser.add_argument("--disarm", action="store_true", help="clear the NOSPACE alarm after all members are done")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("defragment", short_help="reclaim free space in the database", help=_ABOUT, epilog=_EPILOG, resumes=True)
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@click.option("--disarm", is_flag=True, help="clear the NOSPACE alarm after all members are done")
+def run(options: Options, disarm: bool) -> int:
     """Defragment all members."""
     context = load_context(options)
     # While etcd is full, no update makes progress, and the lock of a failed one must not delay the repair.
     is_full = _is_full(run_async(lambda: _inspect(context)))
     with CommandLock(context, is_optional=is_full).held():
-        run_async(lambda: _defragment(context, disarm=options.disarm))
+        run_async(lambda: _defragment(context, disarm=disarm))
     return 0
 
 

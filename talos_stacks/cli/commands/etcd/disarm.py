@@ -1,10 +1,9 @@
 """`talos-stacks etcd disarm`: clear the alarms with which etcd rejects writes."""
 
-import argparse
-
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import Options
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.core.errors import CliError
@@ -20,15 +19,11 @@ _EPILOG = """examples:
   talos-stacks etcd disarm --stack prod"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "disarm", run, summary="clear the alarms", about=_ABOUT, epilog=_EPILOG, resumes=True)
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("disarm", short_help="clear the alarms", help=_ABOUT, epilog=_EPILOG, resumes=True)
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@yes_option
+def run(options: Options) -> int:
     """Clear the alarms, after a confirmation if the data is damaged."""
     context = load_context(options)
     overview = run_async(lambda: report_with_alarms(context))

@@ -1,11 +1,12 @@
 """`talos-stacks etcd key`: create or rotate the age key that encrypts a stack's snapshots."""
 
-import argparse
+import click
 
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
 from talos_stacks.cli.deployed import backend, labs
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
+from talos_stacks.cli.options import Options, selected_stack_ref
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.lifecycle.snapshots import settings
@@ -13,8 +14,9 @@ from talos_stacks.project import is_simulated
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 _ABOUT = f"""Create a further age key for a stack's snapshots, and print its public half, the recipient. Unlike the
-key that every stack derives from its machine secrets, this one works without the Pulumi state. For a job that takes
-snapshots without the stack's secrets, add the recipient to `backup.recipients` in the stack file.
+key that every stack derives from its machine secrets, this one works without the Pulumi state.
+
+For a job that takes snapshots without the stack's secrets, add the recipient to `backup.recipients` in the stack file.
 
 The private half, the identity, is stored encrypted in the stack file as the secret {SNAPSHOT_IDENTITY_KEY}. If the key
 exists, its recipient is printed again.
@@ -27,24 +29,17 @@ _EPILOG = f"""examples:
   talos-stacks pulumi config get {SNAPSHOT_IDENTITY_KEY} --stack prod  # print the identity, to keep a copy"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "key", run, summary="create or rotate a further snapshot key", about=_ABOUT, epilog=_EPILOG
-    )
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument(
-        "--rotate", action="store_true", help="encrypt future snapshots with a new key; the old identities are kept"
-    )
-
-
-def run(options: argparse.Namespace) -> int:
+@command("key", short_help="create or rotate a further snapshot key", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@click.option("--rotate", is_flag=True, help="encrypt future snapshots with a new key; the old identities are kept")
+def run(options: Options, rotate: bool) -> int:
     """Print the recipient of the newest key. Create the key first if there is none, or with --rotate."""
+    selected_stack_ref(options, unasked="--rotate" if rotate else "")
     stack = deployed_stack(options)
-    backup = load_topology(stack).backup if options.rotate else None
+    backup = load_topology(stack).backup if rotate else None
     recipients = backup.recipients if backup else ()
     identities_text = backend.secret_config(stack).get(SNAPSHOT_IDENTITY_KEY, "")
-    if options.rotate or not identities_text:
+    if rotate or not identities_text:
         identities_text = f"{settings.new_identity()}\n{identities_text}".strip()
         backend.set_secret(
             stack, SNAPSHOT_IDENTITY_KEY, identities_text
@@ -55,7 +50,7 @@ def run(options: argparse.Namespace) -> int:
         settings.recipient_of(str(identity)) for identity in settings.parse_identities(identities_text)
     )
     for index, configured in enumerate(recipients):
-        if options.rotate and configured in older:
+        if rotate and configured in older:
             set_cluster_value(stack, f"backup.recipients[{index}]", recipient)
             print_progress(f"backup.recipients[{index}] is now the new key; older snapshots can still be decrypted")
     print_result(recipient)

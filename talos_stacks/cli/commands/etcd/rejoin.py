@@ -1,13 +1,14 @@
 """`talos-stacks etcd rejoin NODE`: replace one member's data with a copy from the other members."""
 
-import argparse
+import click
 
 from talos_stacks.cli.commands.reset import find_node
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
 from talos_stacks.cli.deployed.snapshots import back_up_before
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import Options
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import join_names
@@ -28,20 +29,17 @@ _EPILOG = """examples:
   talos-stacks etcd rejoin cp-02 --stack prod"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    summary = "erase a member, and copy the data from the others"
-    parser = add_command(parsers, "rejoin", run, summary=summary, about=_ABOUT, epilog=_EPILOG, resumes=True)
-    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command(
+    "rejoin", short_help="erase a member, and copy the data from the others", help=_ABOUT, epilog=_EPILOG, resumes=True
+)
+@click.argument("node_name", metavar="NODE", help="the node's name in the stack file")
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@yes_option
+def run(options: Options, node_name: str) -> int:
     """Confirm, then rejoin the node."""
-    context = load_context(options, Requirements(targets=[options.node], cluster_name=True))
-    node = find_node(context.topology, options.node)
+    context = load_context(options, Requirements(targets=[node_name], cluster_name=True))
+    node = find_node(context.topology, node_name)
     if not node.is_controlplane:
         raise CliError(f"{node.name} is a worker and runs no etcd; `talos-stacks etcd status` lists the members")
     if len(context.members) == 1:

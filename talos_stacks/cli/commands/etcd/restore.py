@@ -1,18 +1,21 @@
 """`talos-stacks etcd restore`: restore etcd from a snapshot."""
 
-import argparse
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.commands.etcd.decrypt import add_identity_option, read_identity
+import click
+
+from talos_stacks.cli.commands.etcd.decrypt import identity_option, read_identity
 from talos_stacks.cli.commands.etcd.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks
 from talos_stacks.cli.deployed.snapshots import own_keys
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import Options
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable
@@ -57,37 +60,36 @@ _EPILOG = """examples:
   talos-stacks etcd restore copied.db --skip-hash-check --stack prod      # a copy of /var/lib/etcd/member/snap/db"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "restore", run, summary="replace all data with a snapshot", about=_ABOUT, epilog=_EPILOG, resumes=True
-    )
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    parser.add_argument(
-        "snapshot", metavar="SNAPSHOT", help="a file or an s3:// URL, from `etcd snapshot` or from talosctl"
-    )
-    parser.add_argument(
-        "--lost",
-        metavar="NAME",
-        action="append",
-        default=[],
-        help="a control plane that is permanently lost; repeatable",
-    )
-    parser.add_argument(
-        "--discard-current", action="store_true", help="restore although etcd works, to go back in time"
-    )
-    parser.add_argument(
-        OPTION, action="store_true", help="accept a snapshot whose CAs or etcd members are not this cluster's"
-    )
-    add_identity_option(parser)
-    parser.add_argument(
-        "--skip-hash-check", action="store_true", help="accept a database file copied from a node, which has no hash"
-    )
-    add_yes_option(parser)
+@dataclass(frozen=True, kw_only=True)
+class RestoreOptions(Options):
+    """The options of `etcd restore`."""
+
+    snapshot: str
+    lost: Sequence[str]
+    discard_current: bool
+    from_other_cluster: bool
+    identity: Path | None
+    skip_hash_check: bool
 
 
-def run(options: argparse.Namespace) -> int:
+@command(
+    "restore",
+    short_help="replace all data with a snapshot",
+    help=_ABOUT,
+    epilog=_EPILOG,
+    resumes=True,
+    options=RestoreOptions,
+)
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@click.argument("snapshot", help="a file or an s3:// URL, from `etcd snapshot` or from talosctl")
+@click.option("--lost", multiple=True, metavar="NAME", help="a control plane that is permanently lost; repeatable")
+@click.option("--discard-current", is_flag=True, help="restore although etcd works, to go back in time")
+@click.option(OPTION, is_flag=True, help="accept a snapshot whose CAs or etcd members are not this cluster's")
+@identity_option
+@click.option("--skip-hash-check", is_flag=True, help="accept a database file copied from a node, which has no hash")
+@yes_option
+def run(options: RestoreOptions) -> int:
     """Verify the snapshot and the quorum loss, then restore."""
     context = load_context(options, Requirements(control_planes=Aspect.ALL, cluster_name=True, besides=options.lost))
     control_planes = _remaining_control_planes(context, options.lost)
@@ -99,7 +101,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 async def _restore(
-    options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], own: OwnKeys
+    options: RestoreOptions, context: ClusterContext, control_planes: list[Node], own: OwnKeys
 ) -> dict[str, list[str]]:
     """Restore the snapshot, and return the mount points on each control plane that have kept their data."""
     credentials, wait_options = context.credentials, context.wait_options
@@ -112,7 +114,13 @@ async def _restore(
             kept = await _read_kept_mounts(context, control_planes)
         else:
             observations = await _prove(options, context)
-            notes = await check_origin(options, context, observations, snapshot.origin())
+            notes = await check_origin(
+                context,
+                observations,
+                snapshot.origin(),
+                snapshot=options.snapshot,
+                may_differ=options.from_other_cluster,
+            )
             source = with_new_revision(snapshot, wait_options.report)
             cleanup.enter_context(checkpoint.reserved(source.revision))
             kept = await _read_kept_mounts(context, [observation.machine for observation in observations])
@@ -143,7 +151,7 @@ async def _resume(context: ClusterContext, checkpoint: RestoreCheckpoint, snapsh
 
 
 async def _start_etcd(
-    options: argparse.Namespace, context: ClusterContext, checkpoint: RestoreCheckpoint, source: StampedSnapshot
+    options: RestoreOptions, context: ClusterContext, checkpoint: RestoreCheckpoint, source: StampedSnapshot
 ) -> None:
     checkpoint.write()
     print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
@@ -179,7 +187,7 @@ async def _finish(context: ClusterContext, checkpoint: RestoreCheckpoint, expect
 
 
 async def _prove(
-    options: argparse.Namespace, context: ClusterContext, *, is_repeated: bool = False
+    options: RestoreOptions, context: ClusterContext, *, is_repeated: bool = False
 ) -> list[EtcdDataObservation]:
     return await restore.prove_quorum_loss(
         context.topology.controlplanes,
@@ -192,7 +200,7 @@ async def _prove(
 
 
 async def _clear_control_planes(
-    options: argparse.Namespace,
+    options: RestoreOptions,
     context: ClusterContext,
     confirmed: Sequence[EtcdDataObservation],
     database: SnapshotVerifier,
@@ -292,13 +300,13 @@ def _bootstrap_node(topology: Topology, control_planes: Sequence[Node]) -> Node:
     return topology.bootstrap if topology.bootstrap in control_planes else control_planes[0]
 
 
-def _age_identity(options: argparse.Namespace, own: OwnKeys) -> str:
+def _age_identity(options: RestoreOptions, own: OwnKeys) -> str:
     """Return the age identity, or "" if there is none. Only an unencrypted snapshot can be read without one."""
     return read_identity(options.identity) if options.identity else own.identity
 
 
 def _confirm(
-    options: argparse.Namespace,
+    options: RestoreOptions,
     context: ClusterContext,
     observations: Sequence[EtcdDataObservation],
     database: SnapshotVerifier,

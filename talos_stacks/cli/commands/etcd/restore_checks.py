@@ -1,6 +1,5 @@
 """What a restore does around its upload: check the snapshot's origin, save the old data, and note its progress."""
 
-import argparse
 import base64
 import hashlib
 import json
@@ -162,15 +161,17 @@ OPTION = "--from-other-cluster"
 
 
 async def check_origin(
-    options: argparse.Namespace,
     context: ClusterContext,
     observations: Sequence[EtcdDataObservation],
     origin: ClusterIdentity,
+    *,
+    snapshot: str,
+    may_differ: bool,
 ) -> list[str]:
     """Return the lines about the snapshot's origin for the question. Raises CliError if it is not this cluster."""
     if not origin.members:
         raise CliError(
-            f"nothing was changed: {options.snapshot} is truncated or damaged, because its etcd members cannot be read;"
+            f"nothing was changed: {snapshot} is truncated or damaged, because its etcd members cannot be read;"
             " use another snapshot"
         )
     name = context.topology.name
@@ -178,8 +179,8 @@ async def check_origin(
     differences = list(content.differences(origin, cluster))
     if not differences:
         return [f"the snapshot was taken from the etcd members {content.format_members(origin.members)}"]
-    problem = f"{options.snapshot} does not prove that it belongs to the cluster {name}"
-    if options.from_other_cluster:
+    problem = f"{snapshot} does not prove that it belongs to the cluster {name}"
+    if may_differ:
         return [f"WARNING: {problem}", *differences]
     hint = f"use a snapshot of {name}; only if you mean to replace the data of {name} with this one, add {OPTION}"
     raise CliError("\n".join([f"nothing was changed: {problem}", *differences, hint]))

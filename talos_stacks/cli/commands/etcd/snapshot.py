@@ -1,20 +1,15 @@
 """`talos-stacks etcd snapshot`: save an encrypted etcd snapshot to a directory or a bucket."""
 
-import argparse
 from functools import partial
 from pathlib import Path
 
+import click
+
 from talos_stacks.cli.commands.reset import find_node
+from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
 from talos_stacks.cli.deployed.snapshots import snapshot_target
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    add_talosconfig_option,
-)
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.core.errors import CliError
@@ -44,33 +39,29 @@ _EPILOG = """examples:
   talos-stacks etcd snapshot --stack prod --talosconfig backup.yaml --output json"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "snapshot", run, summary="save an encrypted snapshot", about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    parser.add_argument("--out", type=Path, metavar="FILE", help="write to this file instead of `backup.to`")
-    parser.add_argument("--force", action="store_true", help="overwrite the file in --out if it exists")
-    parser.add_argument(
-        "--copy-from", metavar="NODE", help="read this member's database file, which needs os:admin but no quorum"
-    )
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("snapshot", short_help="save an encrypted snapshot", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@click.option("--out", type=PATH, metavar="FILE", help="write to this file instead of `backup.to`")
+@click.option("--force", is_flag=True, help="overwrite the file in --out if it exists")
+@click.option(
+    "--copy-from", metavar="NODE", help="read this member's database file, which needs os:admin but no quorum"
+)
+@output_option()
+def run(options: Options, out: Path | None, force: bool, copy_from: str | None) -> int:
     """Take the snapshot and print where it was saved."""
-    if options.out and options.out.exists() and not options.force:
-        raise CliError(f"{options.out} already exists; choose another file, or overwrite it with --force")
-    targets = [options.copy_from] if options.copy_from else []
+    if out and out.exists() and not force:
+        raise CliError(f"{out} already exists; choose another file, or overwrite it with --force")
+    targets = [copy_from] if copy_from else []
     context = load_context(options, Requirements(targets=targets, release=False))
     if errors := list(check_recipients(context.topology)):
         raise CliError(context.stack.format_findings(errors))
     target = snapshot_target(context)
     storage, name = target.storage, snapshot_name(context.name)
-    if options.out:
-        storage, name = SnapshotStorage(str(options.out.parent), Path()), options.out.name
-    if options.copy_from:
-        take = partial(copy_database, find_node(context.topology, options.copy_from))
+    if out:
+        storage, name = SnapshotStorage(str(out.parent), Path()), out.name
+    if copy_from:
+        take = partial(copy_database, find_node(context.topology, copy_from))
     else:
         members = [member for member in context.members if has_talos(member)]
         take = partial(take_snapshot, context.name, members)

@@ -1,18 +1,11 @@
 """`talos-stacks etcd status`: show the status that each etcd member reports."""
 
-import argparse
 from collections.abc import Iterator
 from typing import Any
 
+from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    add_talosconfig_option,
-)
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import colorize, format_table, print_json, print_result
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
@@ -34,15 +27,11 @@ exit codes:
   2  there are problems, listed below the table"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "status", run, summary="show the status of each member", about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    add_talosconfig_option(parser)
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("status", short_help="show the status of each member", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@talosconfig_option
+@output_option()
+def run(options: Options) -> int:
     """Query each control plane once."""
     context = load_context(options, READ_ONLY)
     overview = run_async(lambda: _inspect(context))

@@ -2,9 +2,8 @@
 
 from talos_stacks.cli.commands.import_ import cluster, pulumi, talhelper, talosctl, tofu, topf
 from talos_stacks.cli.commands.import_.common import EXIT_CODES
-from talos_stacks.cli.options import Parsers, add_command_group
+from talos_stacks.cli.usage import Group
 
-_COMMANDS = (cluster, talosctl, talhelper, topf, tofu, pulumi)
 _ABOUT = """Create a stack from an existing Talos cluster. No node is changed, and nothing is written without --out.
 
 The stack has a stack file, patches for the settings that have no key in it, and encrypted secrets. The new stack is
@@ -21,6 +20,9 @@ _EPILOG = f"""examples:
 {EXIT_CODES}"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command and its subcommands."""
-    add_command_group(parsers, "import", _COMMANDS, about=_ABOUT, epilog=_EPILOG)
+group = Group(
+    "import",
+    commands=[cluster.run, talosctl.run, talhelper.run, topf.run, tofu.run, pulumi.run],
+    help=_ABOUT,
+    epilog=_EPILOG,
+)

@@ -1,13 +1,14 @@
 """`talos-stacks import cluster`: import from the running nodes."""
 
-import argparse
 import asyncio
 from ipaddress import IPv4Address
 
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
+import click
+
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
+from talos_stacks.cli.decorators import command, talosconfig_option
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import run_async
-from talos_stacks.cli.options import Parsers, add_command, add_talosconfig_option
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials, address_map
@@ -29,20 +30,16 @@ _EPILOG = f"""examples:
 {EXIT_CODES}"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "cluster", run, summary="import from the running nodes", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("endpoint", type=IPv4Address, metavar="ADDRESS", help="the address of a control plane")
-    add_talosconfig_option(parser)
-    add_import_options(parser, with_machines=False)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("cluster", short_help="import from the running nodes", help=_ABOUT, epilog=_EPILOG, options=ImportOptions)
+@click.argument("endpoint", type=IPv4Address, metavar="ADDRESS", help="the address of a control plane")
+@talosconfig_option
+@import_options(with_machines=False)
+def run(options: ImportOptions, endpoint: IPv4Address) -> int:
     """Query the nodes and create the stack."""
     if options.talosconfig is None:
         raise CliError("the cluster's talosconfig is required; pass --talosconfig FILE")
     credentials = running_configs.read_talosconfig(options.talosconfig)
-    return import_machines(options, run_async(lambda: _read_machines(options.endpoint, credentials)))
+    return import_machines(options, run_async(lambda: _read_machines(endpoint, credentials)))
 
 
 async def _read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:

@@ -1,19 +1,20 @@
 """The options, file output and report that all `import` subcommands share."""
 
-import argparse
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
-from functools import partial
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
+import click
+
 from talos_stacks.cli.commands.import_.final_check import check_before_writing, check_kept_stack_file, stack_secrets
-from talos_stacks.cli.commands.kubeadm.options import finding_json, parse_stack_name
+from talos_stacks.cli.commands.kubeadm.options import finding_json, new_stack_option
 from talos_stacks.cli.configs.compare import NodeDifference, running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.cli.decorators import PATH, Decorator, combine, output_option
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.options import StoreStack, add_output_option, resolve_project
+from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.write_files import write_stack_files
@@ -33,49 +34,63 @@ EXIT_CODES = """exit codes:
   2  there are differences, or blanks to fill in"""
 
 
-def add_import_options(parser: argparse.ArgumentParser, *, with_machines: bool = True) -> None:
-    """Add the shared options. ``with_machines`` adds those for nodes that the input does not fully describe."""
-    parser.add_argument(
-        "--stack",
-        "--name",
-        dest="name",
-        type=parse_stack_name,
-        action=StoreStack,
-        required=True,
-        metavar="NAME",
-        help="the name of the new stack",
+@dataclass(frozen=True, kw_only=True)
+class ImportOptions(Options):
+    """The options of every import."""
+
+    plaintext: Sequence[str] = ()
+    out: Path | None = None
+    force: bool = False
+    control_planes: Sequence[NodeSpec] = ()
+    workers: Sequence[NodeSpec] = ()
+    talos_version: Version | None = None
+
+    @property
+    def declared(self) -> Sequence[NodeSpec]:
+        """The nodes that --control-plane and --worker describe."""
+        return (*self.control_planes, *self.workers)
+
+
+def _node_option(option: str, name: str, machine_type: str) -> Decorator:
+    return click.option(
+        option,
+        name,
+        type=lambda text: _parse_node(machine_type, text),
+        multiple=True,
+        metavar="NAME=ADDRESS",
+        help=f"a {machine_type} node whose name or address is not in the input; repeatable",
     )
-    if with_machines:
-        for option, machine_type in (("--control-plane", "controlplane"), ("--worker", "worker")):
-            parser.add_argument(
-                option,
-                type=partial(_parse_node, machine_type),
-                dest="declared",
-                action="append",
-                default=[],
-                metavar="NAME=ADDRESS",
-                help=f"a {machine_type} node whose name or address is not in the input; repeatable",
-            )
-        parser.add_argument(
+
+
+def import_options(*, with_machines: bool = True) -> Decorator:
+    """Add the shared options. ``with_machines`` adds those for nodes that the input does not fully describe."""
+    machine_options = (
+        _node_option("--control-plane", "control_planes", "controlplane"),
+        _node_option("--worker", "workers", "worker"),
+        click.option(
             "--talos-version",
             type=_parse_version,
             metavar="VERSION",
             help="the version that the nodes run, if their configs have no installer or an outdated one",
-        )
-    parser.add_argument(
-        "--plaintext",
-        action="append",
-        default=[],
-        metavar="NAME",
-        help="write this secret, variable or encrypted value in plaintext; the last two accept *; repeatable",
+        ),
     )
-    parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
-    parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
-    add_output_option(parser)
+    return combine(
+        new_stack_option,
+        *(machine_options if with_machines else ()),
+        click.option(
+            "--plaintext",
+            multiple=True,
+            metavar="NAME",
+            help="write this secret, variable or encrypted value in plaintext; the last two accept *; repeatable",
+        ),
+        click.option("--out", type=PATH, metavar="DIR", help="the project to write to (default: write nothing)"),
+        click.option("--force", is_flag=True, help="overwrite existing files that differ"),
+        output_option(),
+    )
 
 
 def import_machines(
-    options: argparse.Namespace,
+    options: ImportOptions,
     machines: Sequence[Machine],
     secrets: SourceSecrets | None = None,
     unused: Iterable[Finding] = (),
@@ -84,35 +99,35 @@ def import_machines(
 
     None of the ``secrets`` is written or printed in plaintext. ``unused`` names the files that are not imported.
     """
-    if version := getattr(options, "talos_version", None):
+    if version := options.talos_version:
         machines = [replace(machine, running_talos=version, running_tag="") for machine in machines]
     secrets = (secrets or SourceSecrets()).without_versions(machines)
     # The patches of the project that gets the stack apply to it too.
     project = options.out if options.out is not None and is_project(options.out) else resolve_project(options)
     with secrets.masked_errors():
-        imported = import_cluster(machines, options.name, project / "patches", secrets.values, options.plaintext)
-        differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]
+        imported = import_cluster(machines, options.stack, project / "patches", secrets.values, options.plaintext)
+        differences = [diff for diff in _differences(options.stack, imported, machines) if diff.differs]
     secrets.reject_exposed(imported.exposed)
     with secrets.masked_errors():
-        warnings = check_before_writing(options.name, imported, project, secrets)
+        warnings = check_before_writing(options.stack, imported, project, secrets)
     imported = replace(imported, warnings=(*imported.warnings, *warnings, *unused))
     if options.out is not None:
-        backend.require_secret_storage(StackRef(options.name, options.out / f"Pulumi.{options.name}.yaml"))
-        had_stack_file = options.name in stack_names(options.out)
-        write_stack_files(options.name, imported.files, options.out, force=options.force)
-        _store_secrets(read(options.name, options.out), imported)
+        backend.require_secret_storage(StackRef(options.stack, options.out / f"Pulumi.{options.stack}.yaml"))
+        had_stack_file = options.stack in stack_names(options.out)
+        write_stack_files(options.stack, imported.files, options.out, force=options.force)
+        _store_secrets(read(options.stack, options.out), imported)
         if had_stack_file and not imported.blanks:
             with secrets.masked_errors():
-                check_kept_stack_file(options.name, options.out)
+                check_kept_stack_file(options.stack, options.out)
     if options.output == "json":
-        print_json(_to_json(options.name, imported, differences, secrets), data_keys=("files",))
+        print_json(_to_json(options.stack, imported, differences, secrets), data_keys=("files",))
     else:
         for line in _format_report(imported, differences):
             print_result(secrets.mask(line))
     if options.out is not None:
         print_progress(
             f"wrote {plural(len(imported.files), 'file')} to {options.out};"
-            f" next: `talos-stacks check --stack {options.name}`"
+            f" next: `talos-stacks check --stack {options.stack}`"
         )
     return _EXIT_FINDINGS if differences or imported.blanks else 0
 
@@ -122,12 +137,12 @@ def _parse_node(machine_type: str, text: str) -> NodeSpec:
     try:
         return NodeSpec(name, machine_type, IPv4Address(address) if address else None)
     except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} has no valid address; use the form cp-01=10.0.0.11") from None
+        raise ValueError(f"{text!r} has no valid address; use the form cp-01=10.0.0.11") from None
 
 
 def _parse_version(text: str) -> Version:
     if not (version := parse_tag(f"v{text.removeprefix('v')}")):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a version; use the form v1.13.9")
+        raise ValueError(f"{text!r} is not a version; use the form v1.13.9")
     return version
 
 

@@ -1,11 +1,10 @@
 """`talos-stacks import pulumi`: import from the state of another Pulumi program."""
 
-import argparse
 from typing import Any
 
 from talos_stacks.cli.commands.import_ import tofu
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options
-from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, import_options
+from talos_stacks.cli.decorators import command
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import walk
@@ -33,16 +32,16 @@ _EPILOG = f"""examples:
 {EXIT_CODES}"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "pulumi", run, summary="import from the state of a Pulumi program", about=_ABOUT, epilog=_EPILOG
-    )
-    tofu.add_state_options(parser)
-    add_import_options(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command(
+    "pulumi",
+    short_help="import from the state of a Pulumi program",
+    help=_ABOUT,
+    epilog=_EPILOG,
+    options=tofu.StateOptions,
+)
+@tofu.state_options
+@import_options()
+def run(options: tofu.StateOptions) -> int:
     """Read the exported state and create the stack."""
     export = tofu.read_state(options.file)
     hint = tofu.pulumi_hint(options, export)

@@ -1,14 +1,15 @@
 """`talos-stacks import talhelper`: import from a talconfig.yaml."""
 
-import argparse
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.options import Parsers, add_command
+import click
+
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
+from talos_stacks.cli.decorators import PATH, command
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.paths import leaves
@@ -62,30 +63,24 @@ _SETTING_KEYS = frozenset(
 """The keys that describe the cluster. An unencrypted variable that is used below one is no secret."""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "talhelper", run, summary="import from a talconfig.yaml", about=_ABOUT, epilog=_EPILOG
-    )
-    parser.add_argument("file", type=Path, metavar="FILE", help="the path of talconfig.yaml")
-    add_import_options(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("talhelper", short_help="import from a talconfig.yaml", help=_ABOUT, epilog=_EPILOG, options=ImportOptions)
+@click.argument("file", type=PATH, help="the path of talconfig.yaml")
+@import_options()
+def run(options: ImportOptions, file: Path) -> int:
     """Render the machine configs and create the stack."""
-    folder = options.file.parent
-    template = parse_yaml_map(read_text_file(options.file), options.file)
+    folder = file.parent
+    template = parse_yaml_map(read_text_file(file), file)
     bundles = [folder / name for name in _SECRETS if (folder / name).exists()]
     if not bundles:  # talhelper would generate new secrets, which no node has
         raise CliError(f"{folder / _SECRETS[0]} is missing; put the cluster's machine secrets there")
     config, sources, values = _read_project(template, folder)
     secrets = SourceSecrets(values, options.plaintext)
     with secrets.masked_errors():
-        arguments = ["genconfig", "--config-file", options.file.name, "--no-gitignore", "--offline-mode", "--out-dir"]
+        arguments = ["genconfig", "--config-file", file.name, "--no-gitignore", "--offline-mode", "--out-dir"]
         texts = run_renderer(_TALHELPER, arguments, folder, bundles=bundles)
         hosts = {str(node.get("hostname")): str(node.get("ipAddress") or "") for node in nodes_in(config)}
         machines = machines_of_hosts(texts, hosts, [*images_in(config), *images_near(folder)], options.declared)
-    text = read_text_file(options.file)
+    text = read_text_file(file)
     patches = _patches_by_host(template, config, sources, comments_of(text))
     settings = (SourcePatch("", text, "all"), *schematics_near(folder))
     architectures = {str(node.get("hostname")): _architecture(config, node) for node in nodes_in(config)}
@@ -97,7 +92,7 @@ def run(options: argparse.Namespace) -> int:
         )
         for machine in machines
     ]
-    used = [options.file, bundles[0], *(folder / file for file in sources)]
+    used = [file, bundles[0], *(folder / source for source in sources)]
     return import_machines(options, machines, secrets, unused_files(folder, machines, used))
 
 

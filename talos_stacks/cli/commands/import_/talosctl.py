@@ -1,12 +1,13 @@
 """`talos-stacks import talosctl`: import from machine config files, such as those of `talosctl gen config`."""
 
-import argparse
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.options import Parsers, add_command
+import click
+
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
+from talos_stacks.cli.decorators import PATH, command
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.migration.sources.rendered import images_near, schematics_near
@@ -37,38 +38,32 @@ _EPILOG = f"""examples:
 {EXIT_CODES}"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "talosctl", run, summary="import from machine config files", about=_ABOUT, epilog=_EPILOG
-    )
-    parser.add_argument("folder", type=Path, metavar="DIR", help="the directory with the machine configs")
-    parser.add_argument(
-        "--patches",
-        type=Path,
-        action="append",
-        default=[],
-        metavar="DIR",
-        help="the patches that the configs were generated with, to keep their file names and comments; repeatable"
-        " (default: those below the configs' directory, and in patches/ next to it)",
-    )
-    add_import_options(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("talosctl", short_help="import from machine config files", help=_ABOUT, epilog=_EPILOG, options=ImportOptions)
+@click.argument("folder", type=PATH, metavar="DIR", help="the directory with the machine configs")
+@click.option(
+    "--patches",
+    "patch_folders",
+    type=PATH,
+    multiple=True,
+    metavar="DIR",
+    help="the patches that the configs were generated with, to keep their file names and comments; repeatable"
+    " (default: those below the configs' directory, and in patches/ next to it)",
+)
+@import_options()
+def run(options: ImportOptions, folder: Path, patch_folders: Sequence[Path]) -> int:
     """Read the machine configs and create the stack."""
-    decrypted = _decrypted_configs(options.folder)
+    decrypted = _decrypted_configs(folder)
     secrets = SourceSecrets([one for source in decrypted.values() for one in source.secrets], options.plaintext)
     with secrets.masked_errors():
-        machines = machines_in(read_config_files(options.folder, decrypted), options.declared)
-    folders = [options.folder, *(options.patches or [options.folder.resolve().parent / "patches"])]
-    if missing := [str(folder) for folder in options.patches if not folder.is_dir()]:
+        machines = machines_in(read_config_files(folder, decrypted), options.declared)
+    folders = [folder, *(patch_folders or [folder.resolve().parent / "patches"])]
+    if missing := [str(path) for path in patch_folders if not path.is_dir()]:
         raise CliError(f"--patches: {', '.join(missing)} is not a directory")
     used = [Path(file) for machine in machines for file in machine.files]
-    patches = tuple(patch for folder in folders for patch in (*patches_in(folder), *schematics_near(folder)))
-    images = tuple(image for folder in folders for image in images_near(folder))
-    unused = [*unused_files(options.folder, machines, used)]
-    unused += (finding for folder in options.patches for finding in unread_patches(folder, options.folder))
+    patches = tuple(patch for path in folders for patch in (*patches_in(path), *schematics_near(path)))
+    images = tuple(image for path in folders for image in images_near(path))
+    unused = [*unused_files(folder, machines, used)]
+    unused += (finding for path in patch_folders for finding in unread_patches(path, folder))
     machines = tuple(replace(machine, patches=patches, images=images) for machine in machines)
     return import_machines(options, machines, secrets, unused)
 

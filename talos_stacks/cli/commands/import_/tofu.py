@@ -1,14 +1,15 @@
 """`talos-stacks import tofu`: import from an OpenTofu or Terraform state."""
 
-import argparse
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.options import Parsers, add_command
+import click
+
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
+from talos_stacks.cli.decorators import combine, command
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import values_under
 from talos_stacks.findings import format_path
@@ -43,22 +44,26 @@ _EPILOG = f"""examples:
 {EXIT_CODES}"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "tofu", run, summary="import from an OpenTofu or Terraform state", about=_ABOUT, epilog=_EPILOG
-    )
-    add_state_options(parser)
-    add_import_options(parser)
+state_options = combine(
+    click.argument("file", help="the state file, or - for standard input"),
+    click.option("--adopt", is_flag=True, help="also manage the existing VMs in the new stack"),
+)
 
 
-def add_state_options(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments of every import from a state."""
-    parser.add_argument("file", metavar="FILE", help="the state file, or - for standard input")
-    parser.add_argument("--adopt", action="store_true", help="also manage the existing VMs in the new stack")
+@dataclass(frozen=True, kw_only=True)
+class StateOptions(ImportOptions):
+    """The options of an import from a state."""
+
+    file: str
+    adopt: bool
 
 
-def run(options: argparse.Namespace) -> int:
+@command(
+    "tofu", short_help="import from an OpenTofu or Terraform state", help=_ABOUT, epilog=_EPILOG, options=StateOptions
+)
+@state_options
+@import_options()
+def run(options: StateOptions) -> int:
     """Read the state and create the stack."""
     state = read_state(options.file)
     if isinstance(state, dict) and ("deployment" in state or "checkpoint" in state):
@@ -86,19 +91,19 @@ def read_state(file: str) -> Any:
         return None
 
 
-def pulumi_hint(options: argparse.Namespace, state: Any) -> str:
+def pulumi_hint(options: StateOptions, state: Any) -> str:
     """Return how to import a Pulumi stack without writing its secrets to a file."""
     urn = re.match(r"urn:pulumi:([\w.-]+)::", str(next(values_under("urn", state), "")))
     old_stack = urn[1] if urn else "OLD_STACK"
     adopt = " --adopt" if options.adopt else ""
     return (
         f"run `pulumi stack export --show-secrets --stack {old_stack} --cwd OLD_PROGRAM_FOLDER"
-        f" | talos-stacks import pulumi - --stack {options.name}{adopt}`"
+        f" | talos-stacks import pulumi - --stack {options.stack}{adopt}`"
     )
 
 
 def import_resources(
-    options: argparse.Namespace,
+    options: StateOptions,
     resources: Sequence[dict[str, Any]],
     hint: str,
     secrets: SourceSecrets,

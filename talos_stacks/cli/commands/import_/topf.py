@@ -1,13 +1,14 @@
 """`talos-stacks import topf`: import from a directory with a topf.yaml."""
 
-import argparse
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.options import Parsers, add_command
+import click
+
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
+from talos_stacks.cli.decorators import PATH, command
 from talos_stacks.findings import Finding, Location
 from talos_stacks.migration.sources.rendered import images_near, machines_of_hosts, run_renderer, schematics_near
 from talos_stacks.migration.sources.secrets import (
@@ -41,16 +42,11 @@ _ALL_NODES = ("--topfconfig=topf.yaml", "--nodes-filter=.*")
 """These flags override environment variables that could select another cluster, or only some of its nodes."""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "topf", run, summary="import from a topf.yaml", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("folder", type=Path, metavar="DIR", help="the directory with topf.yaml")
-    add_import_options(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("topf", short_help="import from a topf.yaml", help=_ABOUT, epilog=_EPILOG, options=ImportOptions)
+@click.argument("folder", type=PATH, metavar="DIR", help="the directory with topf.yaml")
+@import_options()
+def run(options: ImportOptions, folder: Path) -> int:
     """Render the machine configs and create the stack."""
-    folder = options.folder
     project = read_project(folder)
     levels = {host: project.patch_files(host) for host in project.nodes}
     schematic_files = project.schematic_files()

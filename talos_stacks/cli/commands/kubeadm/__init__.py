@@ -1,9 +1,8 @@
 """`talos-stacks kubeadm`: migrate a running kubeadm cluster to Talos."""
 
 from talos_stacks.cli.commands.kubeadm import finish, importing, preflight, transcribe
-from talos_stacks.cli.options import Parsers, add_command_group
+from talos_stacks.cli.usage import Group
 
-_COMMANDS = (transcribe, preflight, importing, finish)
 _ABOUT = "Migrate a running kubeadm cluster to Talos, one node at a time."
 _EPILOG = """examples:
   talos-stacks kubeadm transcribe --kubeconfig admin.conf --stack prod
@@ -13,6 +12,6 @@ _EPILOG = """examples:
   talos-stacks kubeadm import --help"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command and its subcommands."""
-    add_command_group(parsers, "kubeadm", _COMMANDS, about=_ABOUT, epilog=_EPILOG)
+group = Group(
+    "kubeadm", commands=[transcribe.run, preflight.run, importing.run, finish.run], help=_ABOUT, epilog=_EPILOG
+)

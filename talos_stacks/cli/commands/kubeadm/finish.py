@@ -1,17 +1,19 @@
 """`talos-stacks kubeadm finish`: list and remove what is left of kubeadm once all nodes run Talos."""
 
-import argparse
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import click
+
 from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress, clean_up, find_key_copies, inspect_migration
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.rotate_ca import rotate
+from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_output_option, add_stack_option
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
@@ -55,28 +57,14 @@ class RemainingStep:
     may_stay: bool = False
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers,
-        "finish",
-        run,
-        summary="list and remove what is left of kubeadm",
-        about=_ABOUT,
-        epilog=_EPILOG,
-        resumes=True,
-    )
-    parser.add_argument(
-        "folders", metavar="DIR", type=Path, nargs="*", help="another directory to search for copies of kubeadm's keys"
-    )
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument(
-        "--yes", action="store_true", help="replace the token, delete unused objects and encrypt Secrets"
-    )
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("finish", short_help="list and remove what is left of kubeadm", help=_ABOUT, epilog=_EPILOG, resumes=True)
+@click.argument(
+    "folders", type=PATH, nargs=-1, metavar="[DIR]...", help="another directory to search for copies of kubeadm's keys"
+)
+@stack_option(SINGLE_STACK)
+@click.option("--yes", is_flag=True, help="replace the token, delete unused objects and encrypt Secrets")
+@output_option()
+def run(options: Options, folders: Sequence[Path]) -> int:
     """Inspect the cluster. With --yes, clean up and inspect it again."""
     context, progress = _inspect(options)
     if options.yes:
@@ -88,17 +76,17 @@ def run(options: argparse.Namespace) -> int:
         for line in run_async(lambda: clean_up(context, progress)):
             print_progress(line)
         progress = run_async(lambda: inspect_migration(context))
-    steps = [*_cluster_steps(context, progress), *_credential_steps(context, progress, options.folders)]
+    steps = [*_cluster_steps(context, progress), *_credential_steps(context, progress, folders)]
     _print_steps(options, context.stack.name, steps)
     return _EXIT_FINDINGS if any(not step.may_stay for step in steps) else 0
 
 
-def _inspect(options: argparse.Namespace) -> tuple[ClusterContext, MigrationProgress]:
+def _inspect(options: Options) -> tuple[ClusterContext, MigrationProgress]:
     context = load_context(options, Requirements(control_planes=Aspect.ALL, cluster_name=True))
     return context, run_async(lambda: inspect_migration(context))
 
 
-def _replace_token(options: argparse.Namespace, stack: StackFile) -> None:
+def _replace_token(options: Options, stack: StackFile) -> None:
     """Rotate the token in an update that does nothing else, because nobody has reviewed any other change."""
     digest = run_preview(stack)
     if digest.steps or digest.errors:
@@ -174,7 +162,7 @@ def _credential_steps(
         yield RemainingStep(problem, hint, may_stay=True)
 
 
-def _print_steps(options: argparse.Namespace, stack: str, steps: Sequence[RemainingStep]) -> None:
+def _print_steps(options: Options, stack: str, steps: Sequence[RemainingStep]) -> None:
     if options.output == "json":
         print_json([_to_json(step) for step in steps])
         return

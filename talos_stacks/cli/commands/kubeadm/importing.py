@@ -1,6 +1,5 @@
 """`talos-stacks kubeadm import`: turn a kubeadm cluster's PKI into a stack's machine secrets."""
 
-import argparse
 import getpass
 import sys
 import tarfile
@@ -8,8 +7,11 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path, PurePosixPath
 
+import click
+
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import limits
@@ -42,30 +44,24 @@ _EPILOG = f"""examples:
     <(ssh cp-01 sudo {CREATE_TOKEN})"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "import", run, summary="import the cluster's CAs and keys", about=_ABOUT, epilog=_EPILOG
-    )
-    parser.add_argument("folder", metavar="DIR", help="the PKI directory, or - for a tar archive on standard input")
-    parser.add_argument("--token", metavar="FILE", help="a file with a bootstrap token, or - for standard input")
-    add_stack_option(parser, SINGLE_STACK)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("import", short_help="import the cluster's CAs and keys", help=_ABOUT, epilog=_EPILOG)
+@click.argument("folder", metavar="DIR", help="the PKI directory, or - for a tar archive on standard input")
+@click.option("--token", metavar="FILE", help="a file with a bootstrap token, or - for standard input")
+@stack_option(SINGLE_STACK)
+def run(options: Options, folder: str, token: str | None) -> int:
     """Validate the PKI and store it, unless the stack already has it."""
     stack = selected_stack(options)
-    if options.folder == options.token == "-":
+    if folder == token == "-":
         raise CliError("standard input can provide the files or the token, not both; put the token in a file")
-    files = _read_archive() if options.folder == "-" else _read_folder(Path(options.folder))
+    files = _read_archive() if folder == "-" else _read_folder(Path(folder))
     try:
-        imported = import_pki(files, None if options.token is None else _read_token(options.token))
+        imported = import_pki(files, None if token is None else _read_token(token))
     except SecretsImportError as error:
         problems = (f"{finding.message}; {finding.hint}" for finding in error.findings)
         raise CliError("\n".join(["this PKI cannot be imported; nothing was changed", *problems])) from None
     for finding in imported.warnings:
         warn(f"{finding.message}; {finding.hint}")
-    if options.token is None:
+    if token is None:
         # A stored Talos CA could be that of running nodes, so the first update would not trust a blank machine.
         _store(stack, pack(files), is_same=lambda stored: stored == pack(files))
     else:

@@ -1,12 +1,16 @@
 """The inputs, options and JSON format that `kubeadm preflight` and `kubeadm transcribe` share."""
 
-import argparse
 import re
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import click
+
 from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
+from talos_stacks.cli.decorators import PATH, Decorator, combine, single_stack
+from talos_stacks.cli.options import Options
 from talos_stacks.core.environment import StackName
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Finding, Location, format_path
@@ -17,33 +21,41 @@ from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.topology.types import LABEL
 
 
-def add_shared_options(parser: argparse.ArgumentParser, *, waiver: str, waiver_help: str) -> None:
+@dataclass(frozen=True, kw_only=True)
+class KubeadmOptions(Options):
+    """The values of ``shared_options``."""
+
+    sources: Sequence[str]
+    kubeconfig: Path | None
+    talos: Version
+    waive: Sequence[tuple[str, str]]
+    force: bool
+
+
+def shared_options(*, waiver: str, waiver_help: str) -> Decorator:
     """Add the input files, --kubeconfig, --talos, --waive and --force. ``waiver`` is the metavar of what is waived."""
-    parser.add_argument(
-        "sources", metavar="FILE", nargs="*", help=f"an input file or directory, or {STDIN} for standard input"
+    return combine(
+        click.argument(
+            "sources", nargs=-1, metavar="[FILE]...", help=f"an input file or directory, or {STDIN} for standard input"
+        ),
+        click.option(
+            "--kubeconfig", type=PATH, metavar="FILE", help="also read from the cluster, with this kubeconfig"
+        ),
+        click.option(
+            "--talos",
+            type=_parse_version,
+            default=str(MIGRATION_TALOS),
+            metavar="VERSION",
+            help=f"the Talos version to migrate to (default: {MIGRATION_TALOS})",
+        ),
+        click.option(
+            "--waive", type=_parse_waiver, multiple=True, metavar=f"{waiver}=REASON", help=f"{waiver_help}; repeatable"
+        ),
+        click.option("--force", is_flag=True, help="overwrite existing files that differ"),
     )
-    parser.add_argument(
-        "--kubeconfig", type=Path, metavar="FILE", help="also read from the cluster, with this kubeconfig"
-    )
-    parser.add_argument(
-        "--talos",
-        type=_parse_version,
-        default=str(MIGRATION_TALOS),
-        metavar="VERSION",
-        help=f"the Talos version to migrate to (default: {MIGRATION_TALOS})",
-    )
-    parser.add_argument(
-        "--waive",
-        type=_parse_waiver,
-        metavar=f"{waiver}=REASON",
-        action="append",
-        default=[],
-        help=f"{waiver_help}; repeatable",
-    )
-    parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
 
 
-def read_objects(options: argparse.Namespace, query: Callable[[Path], tuple[Object, ...]]) -> tuple[Object, ...]:
+def read_objects(options: KubeadmOptions, query: Callable[[Path], tuple[Object, ...]]) -> tuple[Object, ...]:
     """Return the objects that ``query`` reads with --kubeconfig, followed by those in the files. Raises CliError."""
     if not options.sources and options.kubeconfig is None:
         raise CliError("there is nothing to read; name input files, or pass --kubeconfig")
@@ -83,22 +95,35 @@ def location_json(location: Location) -> dict[str, Any]:
     return {"file": location.file or None, "line": location.line, "path": format_path(location.path) or None}
 
 
-def parse_stack_name(text: str) -> str:
-    """Validate the name of a new stack, as an argparse type."""
+def _parse_stack_name(text: str) -> str:
+    """Validate the name of a new stack."""
     if not re.fullmatch(LABEL, StackName.parse(text).stack):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a valid name; use lowercase letters, digits and hyphens")
+        raise ValueError(f"{text!r} is not a valid name; use lowercase letters, digits and hyphens")
     return text
+
+
+new_stack_option = click.option(
+    "--stack",
+    "--name",
+    "stack_name",
+    type=_parse_stack_name,
+    multiple=True,
+    callback=single_stack,
+    required=True,
+    metavar="NAME",
+    help="the name of the new stack",
+)
 
 
 def _parse_version(text: str) -> Version:
     version = read_version(text)
     if version is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a version; use the form v1.13.9")
+        raise ValueError(f"{text!r} is not a version; use the form v1.13.9")
     return version
 
 
 def _parse_waiver(text: str) -> tuple[str, str]:
     name, _, reason = text.partition("=")
     if not name or not reason.strip():
-        raise argparse.ArgumentTypeError(f"{text!r} has no reason; use the form NAME=REASON")
+        raise ValueError(f"{text!r} has no reason; use the form NAME=REASON")
     return name, reason.strip()

@@ -1,14 +1,15 @@
 """`talos-stacks kubeadm preflight`: check whether a kubeadm cluster is ready to migrate."""
 
-import argparse
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.kubeadm.options import add_shared_options, finding_json, read_objects
+import click
+
+from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, finding_json, read_objects, shared_options
 from talos_stacks.cli.commands.kubeadm.reading import STDIN, collect_from_cluster
-from talos_stacks.cli.options import Parsers, add_command, add_output_option
+from talos_stacks.cli.decorators import PATH, command, output_option
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core.errors import CliError
@@ -90,38 +91,38 @@ _TITLES = {
 _JSON_SEVERITIES = {Severity.ERROR: "stop", Severity.UNKNOWN: "unknown", Severity.WARNING: "warning"}
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    summary = "check whether the cluster is ready to migrate"
-    parser = add_command(parsers, "preflight", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
-    add_shared_options(parser, waiver="ID", waiver_help="accept the findings of this check")
-    parser.add_argument(
-        "--token", metavar="FILE", help=f"a file with the stack's bootstrap token, or {STDIN} for standard input"
-    )
-    parser.add_argument(
-        "--out",
-        "--write",
-        dest="write",
-        type=Path,
-        metavar="DIR",
-        help="write manifests that fix findings to this directory",
-    )
-    parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use with --waive")
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command(
+    "preflight",
+    short_help="check whether the cluster is ready to migrate",
+    help=_ABOUT,
+    epilog=_EPILOG,
+    with_project=False,
+    options=KubeadmOptions,
+)
+@shared_options(waiver="ID", waiver_help="accept the findings of this check")
+@click.option(
+    "--token",
+    "token_file",
+    metavar="FILE",
+    help=f"a file with the stack's bootstrap token, or {STDIN} for standard input",
+)
+@click.option(
+    "--out", "--write", "write", type=PATH, metavar="DIR", help="write manifests that fix findings to this directory"
+)
+@click.option("--list", "lists_checks", is_flag=True, help="list the checks and their ids, for use with --waive")
+@output_option()
+def run(options: KubeadmOptions, token_file: str | None, write: Path | None, lists_checks: bool) -> int:
     """Run the checks, write the fixes if requested, and print the report."""
-    if options.list:
+    if lists_checks:
         return _list_checks(options.output)
-    token = _read_token_option(options)
+    token = _read_token_option(token_file, options.sources)
     objects = read_objects(options, collect_from_cluster)
     plan = MigrationTarget(options.talos, datetime.now(UTC), token[0] if token else "")
     report = preflight(objects, plan, dict(options.waive))
-    if options.write is not None:
+    if write is not None:
         files = remediation_files(PreflightCluster(objects, plan), token)
-        write_all(files, options.write, force=options.force, private={TOKEN_FILE})
-        print_progress(f"wrote {', '.join(files)} to {options.write}; review them, then apply them")
+        write_all(files, write, force=options.force, private={TOKEN_FILE})
+        print_progress(f"wrote {', '.join(files)} to {write}; review them, then apply them")
     if options.output == "json":
         print_json(_to_json(report))
     else:
@@ -130,12 +131,12 @@ def run(options: argparse.Namespace) -> int:
     return 0 if report.is_clean else _EXIT_FINDINGS
 
 
-def _read_token_option(options: argparse.Namespace) -> tuple[str, str] | None:
-    if options.token is None:
+def _read_token_option(file: str | None, sources: Sequence[str]) -> tuple[str, str] | None:
+    if file is None:
         return None
-    if options.token == STDIN and STDIN in options.sources:
+    if file == STDIN and STDIN in sources:
         raise CliError("standard input can provide the token or a file, not both")
-    text = read_input(options.token)
+    text = read_input(file)
     token = read_token(text)
     if token is None:
         raise CliError("--token does not contain a bootstrap token, which is six characters, a dot and sixteen more")

@@ -1,19 +1,21 @@
 """`talos-stacks kubeadm transcribe`: convert a kubeadm cluster's configuration to a stack file and patches."""
 
-import argparse
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+import click
+
 from talos_stacks.cli.commands.kubeadm.options import (
-    add_shared_options,
+    KubeadmOptions,
     finding_json,
     location_json,
-    parse_stack_name,
+    new_stack_option,
     read_objects,
+    shared_options,
 )
 from talos_stacks.cli.commands.kubeadm.reading import from_cluster
-from talos_stacks.cli.options import Parsers, StoreStack, add_command, add_output_option
+from talos_stacks.cli.decorators import PATH, command, output_option
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.findings import plural
@@ -54,53 +56,46 @@ exit codes:
   2  something is not supported; nothing was written"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    summary = "convert the configuration to a stack file and patches"
-    parser = add_command(parsers, "transcribe", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
-    parser.add_argument(
-        "--stack",
-        "--name",
-        dest="name",
-        type=parse_stack_name,
-        action=StoreStack,
-        required=True,
-        metavar="NAME",
-        help="the name of the new stack",
-    )
-    parser.add_argument(
-        "--platform",
-        choices=tuple(PLATFORMS),
-        help="the platform of the Talos nodes (default: left for you to fill in)",
-    )
-    parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
-    add_shared_options(parser, waiver="NAME", waiver_help="leave out this unsupported setting")
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command(
+    "transcribe",
+    short_help="convert the configuration to a stack file and patches",
+    help=_ABOUT,
+    epilog=_EPILOG,
+    with_project=False,
+    options=KubeadmOptions,
+)
+@new_stack_option
+@click.option(
+    "--platform",
+    type=click.Choice(tuple(PLATFORMS)),
+    help="the platform of the Talos nodes (default: left for you to fill in)",
+)
+@click.option("--out", type=PATH, metavar="DIR", help="the project to write to (default: write nothing)")
+@shared_options(waiver="NAME", waiver_help="leave out this unsupported setting")
+@output_option()
+def run(options: KubeadmOptions, platform: str | None, out: Path | None) -> int:
     """Convert the configuration, write the files, and print the report."""
+    name = options.stack
     objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, {**addons.LISTS, **cloud.LISTS}))
-    has_evidence = options.out is not None and (options.out / _EVIDENCE).is_dir()
+    has_evidence = out is not None and (out / _EVIDENCE).is_dir()
     conversion = convert(
         objects,
-        options.name,
+        name,
         options.talos,
-        options.platform,
+        platform,
         dict(options.waive),
         evidence=_EVIDENCE if has_evidence else "",
     )
-    if options.out is not None:
-        write_stack_files(options.name, conversion.files, options.out, force=options.force)
+    if out is not None:
+        write_stack_files(name, conversion.files, out, force=options.force)
     if options.output == "json":
-        print_json(_to_json(options.name, conversion), data_keys=("files",))
+        print_json(_to_json(name, conversion), data_keys=("files",))
     else:
         for line in format_report(conversion):
             print_result(line)
-    if options.out is not None and conversion.files:
+    if out is not None and conversion.files:
         print_progress(
-            f"wrote {plural(len(conversion.files), 'file')} to {options.out};"
-            f" next: `talos-stacks check --stack {options.name}`"
+            f"wrote {plural(len(conversion.files), 'file')} to {out}; next: `talos-stacks check --stack {name}`"
         )
     return _EXIT_FINDINGS if conversion.unsupported else 0
 

@@ -1,17 +1,19 @@
 """`talos-stacks kubeconfig`: add the cluster's admin context to the user's kubeconfig."""
 
-import argparse
 import os
 import shlex
 from contextlib import suppress
 from pathlib import Path
 
+import click
+
 from talos_stacks.cli.commands.kubeconfig.merging import merge_kubeconfig
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_result, print_unmasked
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
@@ -31,22 +33,18 @@ _EPILOG = """examples:
   talos-stacks kubeconfig --stack homelab --out homelab.kubeconfig"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "kubeconfig", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument(
-        "--out",
-        metavar="FILE",
-        help="the kubeconfig to create or update, or - to print the credentials"
-        " (default: the first file in $KUBECONFIG, or ~/.kube/config)",
-    )
-    parser.add_argument("--force", action="store_true", help="replace another cluster's entries of the same name")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("kubeconfig", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@click.option(
+    "--out",
+    metavar="FILE",
+    help="the kubeconfig to create or update, or - to print the credentials"
+    " (default: the first file in $KUBECONFIG, or ~/.kube/config)",
+)
+@click.option("--force", is_flag=True, help="replace another cluster's entries of the same name")
+def run(options: Options, out: str | None, force: bool) -> int:
     """Read the admin kubeconfig from the state, and merge it into the user's."""
-    if options.out == "":
+    if out == "":
         raise CliError("--out is empty; name a file, or omit it for the default")
     stack = deployed_stack(options)
     if not (stack.has_cluster or stack.has_own_program):
@@ -56,12 +54,12 @@ def run(options: argparse.Namespace) -> int:
         raise CliError(
             f"{stack.name} has no kubeconfig yet, because its first update has not finished; run `talos-stacks up`"
         )
-    if options.out == _STDOUT:
+    if out == _STDOUT:
         print_unmasked(admin.removesuffix("\n"))
         return 0
-    path, *later_paths = [Path(options.out)] if options.out else _default_paths()
-    context = merge_kubeconfig(admin, path, later_paths, force=options.force)
-    selection = ["--kubeconfig", str(path)] if options.out else []
+    path, *later_paths = [Path(out)] if out else _default_paths()
+    context = merge_kubeconfig(admin, path, later_paths, force=force)
+    selection = ["--kubeconfig", str(path)] if out else []
     print_result(f"{context} is now the current context in {path}.")
     print_result(f"Try it with `{shlex.join(['kubectl', *selection, 'get', 'nodes'])}`.")
     with suppress(CliError):  # An invalid stack file must not withhold the kubeconfig.

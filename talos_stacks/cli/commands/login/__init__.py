@@ -1,10 +1,12 @@
 """`talos-stacks login`: get Talos API credentials with the user's own Kubernetes identity."""
 
-import argparse
 from pathlib import Path
 
+import click
+
 from talos_stacks.cli.commands.login.credentials import Kubectl, default_path, fetch_credentials, merge_context
-from talos_stacks.cli.options import Parsers, add_command, add_output_option
+from talos_stacks.cli.decorators import PATH, command, output_option
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.topology.talos_access import MANUAL, ROLES_HELP, TALOS_ROLES
 
@@ -22,28 +24,24 @@ examples:
   talos-stacks login --kubeconfig prod.yaml --talosconfig prod-talos.yaml"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "login", run, about=_ABOUT, epilog=_EPILOG, with_project=False)
-    parser.add_argument(
-        "--role", choices=TALOS_ROLES, help="the Talos role (default: the first of these that you may have)"
-    )
-    parser.add_argument(
-        "--kubeconfig", type=Path, metavar="FILE", help="the kubeconfig (default: $KUBECONFIG, or ~/.kube/config)"
-    )
-    parser.add_argument("--context", metavar="NAME", help="the kubeconfig context (default: the current one)")
-    parser.add_argument(
-        "--talosconfig",
-        type=Path,
-        metavar="FILE",
-        help="the talosconfig to create or update (default: $TALOSCONFIG, or ~/.talos/config)",
-    )
-    add_output_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("login", help=_ABOUT, epilog=_EPILOG, with_project=False)
+@click.option(
+    "--role", type=click.Choice(TALOS_ROLES), help="the Talos role (default: the first of these that you may have)"
+)
+@click.option(
+    "--kubeconfig", type=PATH, metavar="FILE", help="the kubeconfig (default: $KUBECONFIG, or ~/.kube/config)"
+)
+@click.option("--context", "kube_context", metavar="NAME", help="the kubeconfig context (default: the current one)")
+@click.option(
+    "--talosconfig",
+    type=PATH,
+    metavar="FILE",
+    help="the talosconfig to create or update (default: $TALOSCONFIG, or ~/.talos/config)",
+)
+@output_option()
+def run(options: Options, role: str | None, kubeconfig: Path | None, kube_context: str | None) -> int:
     """Read the Secret of one role, and merge it into the talosconfig."""
-    issued = fetch_credentials(Kubectl(options.kubeconfig, options.context), options.role)
+    issued = fetch_credentials(Kubectl(kubeconfig, kube_context), role)
     path, context = options.talosconfig or default_path(), f"sso@{issued.cluster}"
     merge_context(path, context, {"endpoints": issued.endpoints, "nodes": issued.nodes, **issued.identity})
     if options.output == "json":

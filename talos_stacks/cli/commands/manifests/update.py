@@ -1,12 +1,12 @@
 """`talos-stacks manifests update`: render Helm charts to files, so that no other command needs Helm or the chart."""
 
-import argparse
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from talos_stacks.cli.commands.manifests.charts import Charts
+from talos_stacks.cli.decorators import command, stack_option
 from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
+from talos_stacks.cli.options import Options, resolve_project, selected_stacks
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import replace_file
@@ -28,15 +28,9 @@ _EPILOG = """examples:
   talos-stacks manifests update --stack staging"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(
-        parsers, "update", run, summary="render outdated charts to files", about=_ABOUT, epilog=_EPILOG
-    )
-    add_stack_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("update", short_help="render outdated charts to files", help=_ABOUT, epilog=_EPILOG)
+@stack_option()
+def run(options: Options) -> int:
     """Render missing and outdated charts, and delete the files of charts that were removed."""
     folder = resolve_project(options)
     stacks = [Charts(file, load_topology(file)) for file in selected_stacks(options)]

@@ -1,11 +1,13 @@
 """`talos-stacks new`: create a project with a first stack, or add a stack to a project."""
 
-import argparse
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.commands.discover.nodes import Completion, nodes_by_address, records_by_node
+import click
+
+from talos_stacks.cli.commands.discover.nodes import Completion, records_by_node
 from talos_stacks.cli.commands.discover.write import without_blanks
 from talos_stacks.cli.commands.new.discovery import Discovery
 from talos_stacks.cli.commands.new.files import stack_file, write_project
@@ -21,7 +23,8 @@ from talos_stacks.cli.commands.new.questions import (
     unaffected_keys,
     value_error,
 )
-from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.decorators import PATH, command
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_inventory, write_stack_files
 from talos_stacks.core.console.wrapping import wrap
@@ -52,29 +55,36 @@ exit codes:
   2  the stack file was written, but discovery left a disk for you to choose"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "new", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("folder", type=Path, metavar="DIR", help="the project folder")
-    parser.add_argument(
-        "--set",
-        dest="answers",
-        action="append",
-        default=[],
-        metavar="KEY=VALUE",
-        help="set a value by its stack file key instead of being prompted for it; repeatable",
-    )
-    parser.add_argument("--platform", choices=tuple(PLATFORMS), help="the platform that the nodes run on")
-    parser.add_argument(
-        "--discover",
-        metavar="ADDRESSES",
-        help="take the nodes from the bare-metal machines at these addresses or subnets, separated by commas",
-    )
-    parser.add_argument("--empty", action="store_true", help="create a project without a stack, to use as a template")
-    parser.add_argument("--force", action="store_true", help="overwrite an existing stack file that differs")
+@dataclass(frozen=True, kw_only=True)
+class NewOptions(Options):
+    """The options of `new`."""
+
+    folder: Path
+    answers: Sequence[str]
+    platform: str | None
+    discover: str | None
+    empty: bool
+    force: bool
 
 
-def run(options: argparse.Namespace) -> int:
+@command("new", help=_ABOUT, epilog=_EPILOG, options=NewOptions)
+@click.argument("folder", type=PATH, metavar="DIR", help="the project folder")
+@click.option(
+    "--set",
+    "answers",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="set a value by its stack file key instead of being prompted for it; repeatable",
+)
+@click.option("--platform", type=click.Choice(tuple(PLATFORMS)), help="the platform that the nodes run on")
+@click.option(
+    "--discover",
+    metavar="ADDRESSES",
+    help="take the nodes from the bare-metal machines at these addresses or subnets, separated by commas",
+)
+@click.option("--empty", is_flag=True, help="create a project without a stack, to use as a template")
+@click.option("--force", is_flag=True, help="overwrite an existing stack file that differs")
+def run(options: NewOptions) -> int:
     """Collect and validate the answers, write the files, and print the next steps."""
     folder: Path = options.folder
     exists = is_project(folder)
@@ -106,9 +116,7 @@ def run(options: argparse.Namespace) -> int:
     return 2 if result.problems else 0
 
 
-def _collect_answers(
-    options: argparse.Namespace, patches: Path, discovery: Discovery
-) -> tuple[Answers, Completion, Plan]:
+def _collect_answers(options: NewOptions, patches: Path, discovery: Discovery) -> tuple[Answers, Completion, Plan]:
     """Prompt until the stack is valid. Without a terminal, raise CliError instead."""
     given = _command_line_answers(options)
     answers = {"name": options.folder.resolve().name, **given}
@@ -146,7 +154,7 @@ def _warn_of_unused(given: Answers, answers: Answers) -> None:
         warn(f"--set {key} does not apply with the other answers, and is ignored; add it to the stack file")
 
 
-def _command_line_answers(options: argparse.Namespace) -> dict[str, str]:
+def _command_line_answers(options: NewOptions) -> dict[str, str]:
     """Return the values of --set and --platform. Raises CliError for an unknown key or conflicting values."""
     keys = all_keys()
     kinds = filter(None, (options.platform, options.discover and "bare-metal"))

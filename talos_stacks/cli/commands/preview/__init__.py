@@ -1,23 +1,16 @@
 """`talos-stacks preview`: summarize what the next `up` will do to each node, as text, Markdown or JSON."""
 
-import argparse
 from pathlib import Path
+
+import click
 
 from talos_stacks.cli.commands.preview import json_format, markdown, text
 from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
 from talos_stacks.cli.commands.preview.changes import preview_stack
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_all_option,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    selected_stack,
-)
-from talos_stacks.cli.output.terminal import print_json, print_markup, print_result, print_verbatim
-from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
+from talos_stacks.cli.options import Options, selected_stack
+from talos_stacks.cli.output.terminal import print_json, print_markup, print_result
 from talos_stacks.core.errors import CliError
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
@@ -55,22 +48,16 @@ exit codes:
   2  there are changes or unfinished work, or a node or the cluster could not be checked"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "preview", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    add_all_option(parser, "preview all stacks of the project")
-    parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")
-    parser.add_argument(
-        "--plans", type=Path, metavar="DIR", help="save the plan in DIR/plan-STACK.json, for `up --plans`"
-    )
-    add_output_option(parser, "markdown")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("preview", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@click.option("--all", is_flag=True, help="preview all stacks of the project")
+@click.option("--refresh", is_flag=True, help="query the nodes and the platform for drift")
+@click.option("--plans", type=PATH, metavar="DIR", help="save the plan in DIR/plan-STACK.json, for `up --plans`")
+@output_option("markdown")
+def run(options: Options, refresh: bool, plans: Path | None) -> int:
     """Combine Pulumi's preview with the program's report, and print the result."""
     try:
-        return _preview(options)
+        return _preview(options, refresh=refresh, plans=plans)
     except CliError as error:
         subject = SUBJECT if options.all else options.stack
         if options.output == "markdown" and subject:  # The comment on an earlier commit must not stay in its place.
@@ -78,13 +65,13 @@ def run(options: argparse.Namespace) -> int:
         raise
 
 
-def _preview(options: argparse.Namespace) -> int:
-    if options.plans and options.refresh:
+def _preview(options: Options, *, refresh: bool, plans: Path | None) -> int:
+    if plans and refresh:
         raise CliError("a saved plan reverts no drift; remove --refresh or --plans")
     if options.all:
-        return preview_all(options)
+        return preview_all(options, refresh=refresh, plans=plans)
     stack = selected_stack(options)
-    summary = preview_stack(stack, refresh=options.refresh, plans=options.plans)
+    summary = preview_stack(stack, refresh=refresh, plans=plans)
     if options.output == "json":
         print_json(json_format.to_json(summary))
     else:

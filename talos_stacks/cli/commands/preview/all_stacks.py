@@ -1,6 +1,5 @@
 """`preview --all`: preview the stacks concurrently, and print each change once."""
 
-import argparse
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from functools import partial
@@ -13,7 +12,7 @@ from talos_stacks.cli.commands.preview.merged import TITLES, Json, SharedChange,
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
-from talos_stacks.cli.options import reject_with_all, resolve_project
+from talos_stacks.cli.options import Options, reject_with_all, resolve_project
 from talos_stacks.cli.output.plan_text import ErasureLists, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_json, print_markup, print_result, printable
 from talos_stacks.cli.project.stack_order import StackOrder
@@ -29,13 +28,13 @@ _STATES = {"unchanged": "no changes", "pending": "has changes", "failed": "faile
 Sections = Sequence[tuple[str, Sequence[str]]]
 
 
-def preview_all(options: argparse.Namespace) -> int:
+def preview_all(options: Options, *, refresh: bool, plans: Path | None) -> int:
     """Print the merged preview, and return the exit code."""
     reject_with_all(options)
     order = StackOrder.read(resolve_project(options))
     order.warn_of_ignored_files()
     backend.pulumi_executable()  # installs it once
-    readers = dict.fromkeys(order.names, partial(_preview, refresh=options.refresh, plans=options.plans))
+    readers = dict.fromkeys(order.names, partial(_preview, refresh=refresh, plans=plans))
     results = read_each(readers, order.folder, at_once=PREVIEWS_AT_ONCE)
     previews = [
         _entry(Preview(name, errors=(result.error,))) if isinstance(result, Unreadable) else result

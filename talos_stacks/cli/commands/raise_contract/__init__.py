@@ -4,13 +4,16 @@
 written until the user has seen the ``report``.
 """
 
-import argparse
+from collections.abc import Sequence
+
+import click
 
 from talos_stacks.cli.commands.raise_contract.files import write
 from talos_stacks.cli.commands.raise_contract.plan import plan_raise, target_contract
 from talos_stacks.cli.commands.raise_contract.report import report_text
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
+from talos_stacks.cli.options import Options, selected_stack
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_result
 
 _ABOUT = """Raise versions.contract by one minor version. This changes the stack file and your patches, and needs no
@@ -35,35 +38,28 @@ exit codes:
 _NOT_PROVEN = 2
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "raise-contract", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument(
-        "--to", metavar="CONTRACT", help="the next contract, such as v1.14; a stack that has it already keeps it"
-    )
-    parser.add_argument(
-        "--accept",
-        metavar="NAME",
-        action="append",
-        default=[],
-        help="take a new default, or a difference by its path, as the report names them; repeatable",
-    )
-    parser.add_argument("--dry-run", action="store_true", help="print the changes and write nothing")
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("raise-contract", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@click.option("--to", metavar="CONTRACT", help="the next contract, such as v1.14; a stack that has it already keeps it")
+@click.option(
+    "--accept",
+    multiple=True,
+    metavar="NAME",
+    help="take a new default, or a difference by its path, as the report names them; repeatable",
+)
+@click.option("--dry-run", is_flag=True, help="print the changes and write nothing")
+@yes_option
+def run(options: Options, to: str | None, accept: Sequence[str], dry_run: bool) -> int:
     """Plan, prove, report, confirm and write the raise."""
     stack = selected_stack(options)
-    plan = plan_raise(stack, target_contract(stack, options.to), options.accept)
+    plan = plan_raise(stack, target_contract(stack, to), accept)
     if not plan.is_raise and not plan.edits:
         print_result(f"{stack.name} has contract {plan.contract} already")
         return 0
     print_result(report_text(plan))
     if not plan.is_proven:
         return _NOT_PROVEN
-    if not options.dry_run:
+    if not dry_run:
         confirm(options, f"\nThis changes the files for contract {plan.contract}. No node is touched.", stack.name)
         write(stack.folder, plan.edits)
         print_result(

@@ -1,12 +1,11 @@
 """`talos-stacks recover`: make a stack usable again after an interrupted update or the loss of its state."""
 
-import argparse
-from pathlib import Path
+import click
 
 from talos_stacks.cli.commands.recover.cordons import uncordon
+from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack_ref
-from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.options import Options, selected_stack_ref
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import recovery
@@ -39,52 +38,45 @@ _EPILOG = """examples:
   talos-stacks recover --stack homelab --talosconfig talosconfig"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "recover", run, about=_ABOUT, epilog=_EPILOG, resumes=True)
-    add_stack_option(parser, SINGLE_STACK)
-    parser.add_argument(
-        "--force", action="store_true", help="assume that a lock holder is dead if this host cannot check"
-    )
-    parser.add_argument(
-        "--leave-orphans",
-        action="store_true",
-        help="continue if what the update was creating cannot be deleted, although it may then stay on the platform",
-    )
-    parser.add_argument(
-        "--restore",
-        default="",
-        metavar="TIME",
-        help="restore the backup with this timestamp; `yes` restores the newest if the state is unreadable",
-    )
-    parser.add_argument(
-        "--talosconfig", type=Path, metavar="FILE", help="rebuild a lost state with these os:admin credentials"
-    )
-    vm = parser.add_mutually_exclusive_group()
-    vm.add_argument("--forget-vm", metavar="NODE", help="remove a VM from the state, because another guest has its ID")
-    vm.add_argument("--accept-vm", metavar="NODE", help="record the new UUID of a VM that is still the node's own")
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("recover", help=_ABOUT, epilog=_EPILOG, resumes=True)
+@stack_option(SINGLE_STACK)
+@click.option("--force", is_flag=True, help="assume that a lock holder is dead if this host cannot check")
+@click.option(
+    "--leave-orphans",
+    is_flag=True,
+    help="continue if what the update was creating cannot be deleted, although it may then stay on the platform",
+)
+@click.option(
+    "--restore",
+    default="",
+    metavar="TIME",
+    help="restore the backup with this timestamp; `yes` restores the newest if the state is unreadable",
+)
+@click.option("--talosconfig", type=PATH, metavar="FILE", help="rebuild a lost state with these os:admin credentials")
+@click.option("--forget-vm", metavar="NODE", help="remove a VM from the state, because another guest has its ID")
+@click.option("--accept-vm", metavar="NODE", help="record the new UUID of a VM that is still the node's own")
+@yes_option
+def run(
+    options: Options, force: bool, leave_orphans: bool, restore: str, forget_vm: str | None, accept_vm: str | None
+) -> int:
     """Recover the stack, and uncordon its nodes. An invalid stack file prevents only the latter."""
+    if forget_vm is not None and accept_vm is not None:
+        raise CliError("--forget-vm and --accept-vm cannot be combined; pass only one")
     stack, executable = selected_stack_ref(options), pulumi_executable()
     target = PulumiStack(executable, qualify(stack.name), stack.folder)
-    if options.forget_vm is not None or options.accept_vm is not None:
-        if options.restore or options.talosconfig:
+    if forget_vm is not None or accept_vm is not None:
+        if restore or options.talosconfig:
             raise CliError("--forget-vm and --accept-vm need a complete state; first restore or rebuild it")
-        from talos_stacks.cli.commands.recover.vms import accept_vm, forget_vm  # slow to import
+        from talos_stacks.cli.commands.recover import vms  # slow to import
 
         ask_for_passphrase(stack.name, stack.folder)
-        if options.forget_vm is not None:
-            return forget_vm(stack, target, options.forget_vm)
-        return accept_vm(stack, target, options.accept_vm)
+        if forget_vm is not None:
+            return vms.forget_vm(stack, target, forget_vm)
+        return vms.accept_vm(stack, target, accept_vm or "")
     if options.talosconfig is None:
-        return recovery.run(
-            target, options.force, options.restore, lambda: uncordon(target), may_leave_orphans=options.leave_orphans
-        )
-    if options.restore:
+        return recovery.run(target, force, restore, lambda: uncordon(target), may_leave_orphans=leave_orphans)
+    if restore:
         raise CliError("--restore uses a backup, and --talosconfig rebuilds the state without one; pass only one")
     from talos_stacks.cli.commands.recover.rebuild import rebuild  # slow to import
 
-    return rebuild(target, options)
+    return rebuild(target, options, options.talosconfig, force=force)

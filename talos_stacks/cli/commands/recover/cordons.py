@@ -1,8 +1,8 @@
 """Uncordon the nodes that an interrupted update or command left cordoned, including kubeadm's."""
 
-import argparse
 from contextlib import ExitStack
 
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.core.environment import StackName, use_organization
 from talos_stacks.core.errors import CliError
@@ -26,7 +26,7 @@ def uncordon(target: PulumiStack) -> list[str]:
     lines: list[str] = []
     try:
         with use_organization(StackName.parse(target.name).organization), ExitStack() as cleanup:
-            options = argparse.Namespace(stack=target.short_name, project=target.folder, cleanup=cleanup)
+            options = Options(stack_name=StackName(target.short_name), project=target.folder, cleanup=cleanup)
             if not deployed.is_bootstrapped and load_topology(deployed_stack(options)).migration is None:
                 return []  # Only a migration drains nodes in a stack's first update.
             context = load_context(options)

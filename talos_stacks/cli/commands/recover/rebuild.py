@@ -1,6 +1,6 @@
 """Rebuild a lost state: store the running cluster's secrets in the stack's config, and run an update that imports."""
 
-import argparse
+from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.recover.running_cluster import MANUAL, read_secrets
@@ -11,7 +11,7 @@ from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import desired_machines, load_topology
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.running_configs import read_talosconfig
-from talos_stacks.cli.options import selected_stack
+from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
@@ -34,9 +34,9 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
 
-def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
+def rebuild(target: PulumiStack, options: Options, talosconfig: Path, *, force: bool) -> int:
     """Rebuild the state, or resume that, and return the exit code. Raises CliError."""
-    stack, credentials = selected_stack(options), read_talosconfig(options.talosconfig)
+    stack, credentials = selected_stack(options), read_talosconfig(talosconfig)
     topology, deployment = load_topology(stack), _readable_deployment(stack, target)
     target.reject_newer_state(deployment or {})
     if StateIndex.of_deployment(deployment or {}).cluster.only(tokens.KUBECONFIG):
@@ -49,15 +49,15 @@ def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
     _require_subnet_of_forwards(stack, topology)
     _confirm(stack, target, topology, yes=options.yes)
     bundle = _read_through_gateway(target, topology, desired_machines(stack, topology).for_updates(), credentials)
-    _prepare_state(stack, target, deployment, bundle, force=options.force)
+    _prepare_state(stack, target, deployment, bundle, force=force)
     if left := stack.format_findings(check_rebuildable(topology)):
         raise CliError(
             f"the machine secrets are saved, but the import needs these changes in {stack.path.name}; make them, and"
             f" run this command again ({MANUAL}#virtual-machines)\n{left}"
         )
     open_stack(stack, yes=True, may_create=False)  # recovers an attempt that was killed
-    _forget_nodes(target, force=options.force)
-    command = resume_command(stack, options.project, ["recover"], ["--talosconfig", str(options.talosconfig)])
+    _forget_nodes(target, force=force)
+    command = resume_command(stack, options.project, ["recover"], ["--talosconfig", str(talosconfig)])
     # Only the preview reports all differences between the VMs and the stack file at once.
     has_vms = any(node.is_vm for node in topology.nodes)
     request = UpdateRequest(selected_stack(options), command, yes=True, skip_preview=not has_vms, may_erase=False)

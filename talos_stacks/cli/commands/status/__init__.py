@@ -1,24 +1,14 @@
 """`talos-stacks status`: show node, etcd and Kubernetes health, and the changes that `up` still has to make."""
 
-import argparse
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import click
+
 from talos_stacks.cli.commands.status.exports import exporting
+from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_all_option,
-    add_command,
-    add_output_option,
-    add_stack_option,
-    add_talosconfig_option,
-    project_folder,
-    reject_with_all,
-    selected_stack,
-    selected_stack_ref,
-)
+from talos_stacks.cli.options import Options, project_folder, reject_with_all, selected_stack, selected_stack_ref
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.project import stack_names
@@ -72,27 +62,24 @@ exit codes:
   2  something is unhealthy or unknown, or `up` has changes to make"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "status", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    add_all_option(parser, "show one row for each stack of the project")
-    add_talosconfig_option(parser)
-    parser.add_argument("--watch", action="store_true", help="refresh until interrupted")
-    parser.add_argument(
-        "--interval",
-        type=float,
-        default=5.0,
-        metavar="SECONDS",
-        help="the pause between refreshes with --watch (default: 5)",
-    )
-    add_output_option(parser, "html")
-
-
-def run(options: argparse.Namespace) -> int:
+@command("status", help=_ABOUT, epilog=_EPILOG)
+@stack_option(SINGLE_STACK)
+@click.option("--all", is_flag=True, help="show one row for each stack of the project")
+@talosconfig_option
+@click.option("--watch", is_flag=True, help="refresh until interrupted")
+@click.option(
+    "--interval",
+    type=float,
+    default=5.0,
+    metavar="SECONDS",
+    help="the pause between refreshes with --watch (default: 5)",
+)
+@output_option("html")
+def run(options: Options, watch: bool, interval: float) -> int:
     """Show the status once, or repeatedly with --watch."""
+    pause = interval if watch else None
     if options.all:
-        return _run_all(options)
+        return _run_all(options, pause)
     stack = selected_stack_ref(options)
     if not stack.path.is_file():  # report a missing stack file before looking for Pulumi
         stack = selected_stack(options)
@@ -104,11 +91,13 @@ def run(options: argparse.Namespace) -> int:
         from talos_stacks.cli.deployed.program_topology import deployed_stack, with_program_topology
 
         if resources is None:
-            return show(options, deployed_stack(options), None)
-        return show(options, with_program_topology(selected_stack(options), lambda _: resources.result()), resources)
+            return show(options, deployed_stack(options), None, pause)
+        return show(
+            options, with_program_topology(selected_stack(options), lambda _: resources.result()), resources, pause
+        )
 
 
-def _run_all(options: argparse.Namespace) -> int:
+def _run_all(options: Options, pause: float | None) -> int:
     reject_with_all(options, "talosconfig")
     if options.output == "html":
         raise CliError("--output html is for one stack; with --all, use text or json")
@@ -118,7 +107,7 @@ def _run_all(options: argparse.Namespace) -> int:
             from talos_stacks.cli.commands.status import overview  # imports while Pulumi decrypts the states
 
             order = overview.read_order(options)
-        code = overview.show_all(options, order, exports)
-        if not options.watch:
+        code = overview.show_all(options, order, exports, is_watching=pause is not None)
+        if pause is None:
             return code
-        time.sleep(options.interval)
+        time.sleep(pause)

@@ -1,6 +1,5 @@
 """Collect the status, once or in a loop, and print it as a table, JSON or HTML."""
 
-import argparse
 import asyncio
 import sys
 from collections.abc import Callable, Iterator, Mapping
@@ -18,6 +17,7 @@ from talos_stacks.cli.deployed import backend, running_configs, state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.unfinished import with_unfinished_work
+from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.diagram import build_diagram
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.cli.output.terminal import (
@@ -74,10 +74,13 @@ _COLUMNS = (
 _ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was not checked"}
 
 
-def show(options: argparse.Namespace, stack: StackFile, resources: Future[backend.Resources] | None) -> int:
-    """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig."""
+def show(options: Options, stack: StackFile, resources: Future[backend.Resources] | None, pause: float | None) -> int:
+    """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig.
+
+    With a ``pause`` in seconds, it repeats until it is interrupted.
+    """
     with load_desired(stack, resources.result if resources else options.talosconfig) as (context, desired):
-        return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials))
+        return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials, pause))
 
 
 @contextmanager
@@ -106,20 +109,21 @@ def load_desired(
         yield context, replace(DesiredState.of(context, plan, errors), resources=resources)
 
 
-def clear_screen(options: argparse.Namespace) -> None:
+def clear_screen(options: Options) -> None:
     """Clear the terminal before each table of --watch."""
-    if options.watch and options.output == "text" and supports_color(sys.stdout):
+    if options.output == "text" and supports_color(sys.stdout):
         sys.stdout.write("\x1b[H\x1b[2J")
 
 
 async def _poll_and_print(
-    options: argparse.Namespace, desired: DesiredState, stack: StackFile, credentials: Credentials
+    options: Options, desired: DesiredState, stack: StackFile, credentials: Credentials, pause: float | None
 ) -> int:
     changed = (desired.state or DeployedState()).unproven
     while True:
         observed = await observe_cluster(desired.topology, credentials, desired.secrets, desired.resources, changed)
         status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
-        clear_screen(options)
+        if pause is not None:
+            clear_screen(options)
         if options.output == "json":
             print_json(asdict(status))
         elif options.output == "html":
@@ -128,10 +132,10 @@ async def _poll_and_print(
             for line in _format_status(status):
                 print_result(line)
         sys.stdout.flush()
-        if not options.watch:
+        if pause is None:
             break
         with terminal_clock.paused():
-            await asyncio.sleep(options.interval)
+            await asyncio.sleep(pause)
     if observed.is_unreachable:
         raise CliError(f"no node of {stack.name} is reachable")
     return 2 if status.findings or status.todo else 0

@@ -1,6 +1,5 @@
 """`status --all`: one row for each stack."""
 
-import argparse
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -18,7 +17,7 @@ from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.each_stack import Unreadable, read_each
 from talos_stacks.cli.deployed.program_topology import with_program_topology
 from talos_stacks.cli.deployed.state import NotDeployedError
-from talos_stacks.cli.options import resolve_project
+from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.terminal import colorize, format_cell, format_table, print_json, print_result, warn
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
@@ -43,7 +42,7 @@ _EMPTY: Mapping[str, Any] = {
 """The keys of a row. None means that the value is unknown, or does not apply."""
 
 
-def read_order(options: argparse.Namespace) -> StackOrder:
+def read_order(options: Options) -> StackOrder:
     """Read the stack files, and compile the templates once, so that the stacks' processes inherit them."""
     order = StackOrder.read(resolve_project(options))
     order.warn_of_ignored_files()
@@ -53,11 +52,12 @@ def read_order(options: argparse.Namespace) -> StackOrder:
     return order
 
 
-def show_all(options: argparse.Namespace, order: StackOrder, exports: Mapping[str, Export]) -> int:
+def show_all(options: Options, order: StackOrder, exports: Mapping[str, Export], *, is_watching: bool) -> int:
     """Query the clusters, print their rows, and return the exit code."""
     readers = {name: partial(_read_row, exports[name]) for name in order.names if name in exports}
     rows = [_complete_row(name, result) for name, result in read_each(readers, order.folder, at_once=_AT_ONCE).items()]
-    clear_screen(options)
+    if is_watching:
+        clear_screen(options)
     for error in order.order_errors():
         warn(error)
     if options.output == "json":

@@ -1,13 +1,14 @@
 """`talos-stacks take`: put a pull request's stack files and patches into a checkout of its target branch."""
 
-import argparse
+import click
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.take.guard import take_request
+from talos_stacks.cli.commands.take.guard import accepted_changes, check_secret_uses, render_stacks, take_request
 from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs, written
-from talos_stacks.cli.options import Parsers, add_command, resolve_project
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.decorators import command, yes_option
+from talos_stacks.cli.options import Options, resolve_project
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.preview import PulumiPreview
@@ -33,23 +34,19 @@ exit codes:
   2  the request needs review before a preview"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "take", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("request", metavar="REQUEST", help="the request's commit, or a .tar.gz to take without merging")
-    parser.add_argument("--comment-for", metavar="STACK", help="print a rejection as the preview comment of this stack")
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("take", help=_ABOUT, epilog=_EPILOG)
+@click.argument("source", metavar="REQUEST", help="the request's commit, or a .tar.gz to take without merging")
+@click.option("--comment-for", metavar="STACK", help="print a rejection as the preview comment of this stack")
+@yes_option
+def run(options: Options, source: str, comment_for: str | None) -> int:
     """Check all of the request's changes, and keep them in the checkout if they need no review."""
     project = resolve_project(options)
     confirm(options, f"the stack files and patches in {project} will be overwritten", project.name)
     try:
-        take_request(project, options.request)
+        take_request(project, source)
     except (CliError, FindingsError) as error:
         errors = tuple(str(error).splitlines())
-        stack = options.comment_for
+        stack = comment_for
         for line in markdown.lines(Preview.of(stack, PulumiPreview((), (), errors))) if stack else errors:
             print_result(line)
         return 1 if isinstance(error, CliError | StackFileError) else 2

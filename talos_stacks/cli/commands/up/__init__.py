@@ -1,33 +1,27 @@
 """`talos-stacks up`: create or update a stack."""
 
-import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.cli.commands.up.all_stacks import update_all
+import click
+
+from talos_stacks.cli.commands.up.all_stacks import UpOptions, update_all
 from talos_stacks.cli.commands.up.migrate_option import migrate_environment
 from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.commands.up.time_limit import deadline_environment, start_deadline
+from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.deployed.backend import pulumi_executable, pulumi_stack
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.options import (
-    SINGLE_STACK,
-    Parsers,
-    add_all_option,
-    add_command,
-    add_stack_option,
-    selected_stack,
-)
-from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.options import selected_stack
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.flags import flag_names, flag_values, without_flag
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file, require_fresh
 from talos_stacks.engine.stack_errors import precheck_error
+from talos_stacks.findings import nearest
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
 _REJECTED = {
@@ -76,41 +70,60 @@ exit codes:
   130  the update was interrupted"""
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "up", run, about=_ABOUT, epilog=_EPILOG)
-    add_stack_option(parser, SINGLE_STACK)
-    add_all_option(parser, "update all stacks of the project, in their order")
-    parser.add_argument(
-        "--plans",
-        type=Path,
-        metavar="DIR",
-        help="apply only what `preview --plans` saved in DIR/plan-STACK.json",
-    )
-    add_yes_option(parser)
-    parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform, and revert drift")
-    parser.add_argument(
-        "--stop-after", metavar="DURATION", help="begin no further node after this time, such as 2h or 1h30m"
-    )
-    parser.add_argument("--verbose", action="store_true", help="show Pulumi's output instead of the nodes' steps")
-    parser.add_argument(
-        "--power-cycle",
-        metavar="NODE",
-        action="append",
-        default=[],
-        help="let the BMC of this new node cut its server's power, whatever it runs; repeatable",
-    )
-    parser.add_argument(
-        "--migrate",
-        metavar="NODE",
-        action="append",
-        default=[],
-        help="migrate this node's VM to its `host`, even if that key has not changed; repeatable",
-    )
-    parser.set_defaults(pulumi_options=[])
+def _check_passed_on(ctx: click.Context, _: click.Parameter, words: tuple[str, ...]) -> tuple[str, ...]:
+    """Reject what is meant for this command instead of Pulumi, such as a mistyped option or the name of a stack."""
+    if ctx.resilient_parsing:
+        return words
+    if words:
+        run.reject_known_mistake(ctx, words[0])
+    known = [*run.option_names, "--help"]
+    for name in flag_names(words):
+        if name == "-h":
+            click.echo(ctx.get_help())
+            ctx.exit()
+        if name in known:
+            ctx.fail(f"{name} is an option of this command, so it cannot follow --")
+        if name.startswith("--") and name != "--plan":  # Only this option of Pulumi resembles one of ours.
+            run.reject_known_mistake(ctx, name)
+            completed = next((option for option in known if option.startswith(name)), "")
+            if meant := completed or nearest(name, known, cutoff=0.8):
+                ctx.fail(f"No such option {name!r}. Did you mean {meant!r}?")
+    return words
 
 
-def run(options: argparse.Namespace) -> int:
+# As an option of click, -h would also match the letter in a word such as -mhotfix.
+@command(
+    "up",
+    help=_ABOUT,
+    epilog=_EPILOG,
+    options=UpOptions,
+    context_settings={"ignore_unknown_options": True, "help_option_names": ["--help"]},
+)
+@stack_option(SINGLE_STACK)
+@click.option("--all", is_flag=True, help="update all stacks of the project, in their order")
+@click.option(
+    "--plans", type=PATH, metavar="DIR", help="apply only what `preview --plans` saved in DIR/plan-STACK.json"
+)
+@yes_option
+@click.option("--refresh", is_flag=True, help="query the nodes and the platform, and revert drift")
+@click.option("--stop-after", metavar="DURATION", help="begin no further node after this time, such as 2h or 1h30m")
+@click.option("--verbose", is_flag=True, help="show Pulumi's output instead of the nodes' steps")
+@click.option(
+    "--power-cycle",
+    multiple=True,
+    metavar="NODE",
+    help="let the BMC of this new node cut its server's power, whatever it runs; repeatable",
+)
+@click.option(
+    "--migrate",
+    multiple=True,
+    metavar="NODE",
+    help="migrate this node's VM to its `host`, even if that key has not changed; repeatable",
+)
+@click.argument(
+    "pulumi_options", nargs=-1, metavar="[PULUMI_OPTION]...", callback=_check_passed_on, help="an option of `pulumi up`"
+)
+def run(options: UpOptions) -> int:
     """Prepare the stack, show and confirm the change, and apply it."""
     if options.all and options.migrate:
         raise CliError("--migrate names a node of one stack; use --stack NAME instead of --all")
@@ -140,10 +153,10 @@ def _apply_saved_plan(request: UpdateRequest, file: Path) -> int:
     return code
 
 
-def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateRequest:
+def update_request(stack: StackFile, options: UpOptions) -> UpdateRequest:
     """Return the update that the command's options ask for. Raises CliError for those that cannot be used."""
     flags = [word for word in options.pulumi_options if word not in _SKIP_PREVIEW]
-    has_preview = flags == options.pulumi_options
+    has_preview = len(flags) == len(options.pulumi_options)
     _check_flags(flags, is_confirmable=has_preview or options.yes)
     saved_plan = _saved_plan(stack, options.plans, flags)
     flags = without_flag(flags, "--plan")

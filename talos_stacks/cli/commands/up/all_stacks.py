@@ -1,10 +1,11 @@
 """`up --all`: show the plans of all stacks, ask once, and update them one after the other."""
 
-import argparse
 import shlex
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
 
 from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plans
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
@@ -19,7 +20,7 @@ from talos_stacks.cli.commands.up.planning import (
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.commands.up.stack_update import apply_update
 from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, deadline_environment, start_deadline
-from talos_stacks.cli.options import reject_with_all, resolve_project
+from talos_stacks.cli.options import Options, reject_with_all, resolve_project
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.plan_text import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.cli.output.terminal import colorize, print_result, printable
@@ -34,7 +35,20 @@ from talos_stacks.findings import join_names
 from talos_stacks.project.environment import restore_environment
 
 
-def update_all(options: argparse.Namespace) -> int:
+@dataclass(frozen=True, kw_only=True)
+class UpOptions(Options):
+    """The options of `up`."""
+
+    plans: Path | None
+    refresh: bool
+    stop_after: str | None
+    verbose: bool
+    power_cycle: Sequence[str]
+    migrate: Sequence[str]
+    pulumi_options: Sequence[str]
+
+
+def update_all(options: UpOptions) -> int:
     """Update the project's stacks in their order, and return the exit code. Raises CliError."""
     reject_with_all(options, "power_cycle")
     if options.pulumi_options:
@@ -70,7 +84,7 @@ def _hints_about(name: str) -> Iterator[None]:
 class _ProjectRollout:
     """One run of `up --all`. It stores nothing: the next run's previews show what is left."""
 
-    def __init__(self, order: StackOrder, options: argparse.Namespace) -> None:
+    def __init__(self, order: StackOrder, options: UpOptions) -> None:
         self._order, self._options, self._names = order, options, order.names
         self._deadline = start_deadline(options.stop_after)
         self._plans: dict[str, PlannedUpdate] = {}

@@ -3,24 +3,15 @@
 ``plan`` collects the changes and renders their effect. Nothing is written until the user has seen the ``report``.
 """
 
-import argparse
-import re
-from pathlib import Path
+import click
 
 from talos_stacks.cli.commands.update.plan import apply_update, plan_update
-from talos_stacks.cli.commands.update.report import report_lines, section
-from talos_stacks.cli.options import Parsers, add_command, resolve_project
-from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.commands.update.report import report_lines
+from talos_stacks.cli.decorators import command, yes_option
+from talos_stacks.cli.options import Options, resolve_project
+from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.checks import unguarded_workflows
-from talos_stacks.core.errors import CliError
-from talos_stacks.project import requirements
-from talos_stacks.project.environment import read_installation
-from talos_stacks.project.environment_update import EnvironmentAction, prepared_environment, switch_environment
-from talos_stacks.project.install_packages import HASHES
-from talos_stacks.project.lock import read_file
-from talos_stacks.project.managed_files import check_unchanged, commit, staged
-from talos_stacks.project.missing_fixes import find_missing_fixes, find_removed_commands
 
 _ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and
 asks first. It keeps the files that you changed, and touches neither stack files nor clusters.
@@ -44,14 +35,10 @@ exit codes:
 _CONFLICT = 2
 
 
-def add(parsers: Parsers) -> None:
-    """Register the command."""
-    parser = add_command(parsers, "update", run, about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("--dry-run", action="store_true", help="print the changes and write nothing")
-    add_yes_option(parser)
-
-
-def run(options: argparse.Namespace) -> int:
+@command("update", help=_ABOUT, epilog=_EPILOG)
+@click.option("--dry-run", is_flag=True, help="print the changes and write nothing")
+@yes_option
+def run(options: Options, dry_run: bool) -> int:
     """Plan, report, confirm and apply the update."""
     folder = resolve_project(options)
     for finding in unguarded_workflows(folder):
@@ -61,7 +48,7 @@ def run(options: argparse.Namespace) -> int:
         print_result(f"{folder} is up to date with talos-stacks {plan.version}")
         return 0
     print_result("\n".join(report_lines(plan)))
-    if not (options.dry_run or plan.is_empty):
+    if not (dry_run or plan.is_empty):
         confirm(options, f"\nThis updates {folder} to talos-stacks {plan.version}.", "update")
         apply_update(folder, plan, print_progress)
         print_result(
