@@ -46,8 +46,8 @@ def run(options: Options, source: str, comment_for: str | None) -> int:
         take_request(project, source)
     except (CliError, FindingsError) as error:
         errors = tuple(str(error).splitlines())
-        stack = comment_for
-        for line in markdown.lines(Preview.of(stack, PulumiPreview((), (), errors))) if stack else errors:
+        lines = markdown.lines(Preview.of(comment_for, PulumiPreview((), (), errors))) if comment_for else errors
+        for line in lines:
             print_result(line)
         return 1 if isinstance(error, CliError | StackFileError) else 2
     return 0
