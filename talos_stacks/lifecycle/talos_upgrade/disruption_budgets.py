@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from talos_stacks.clients.kubernetes import KubernetesError, drain
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.kubernetes.drain import blocking_budgets
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.conditions import Unmet
@@ -26,7 +27,7 @@ async def wait_for_disruption_budgets(
     async def probe() -> Unmet | None:
         try:
             client = await ready_api(client_pool, control_planes, first, wait_options)
-            blocking = await drain.blocking_budgets(client, addresses)
+            blocking = await blocking_budgets(client, addresses)
         except KubernetesError as error:
             return Unmet(str(error), _HINT, "the list of disruption budgets")
         if degraded := [str(budget) for budget in blocking if budget.is_degraded]:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.clients.kubernetes import drain
+from talos_stacks.clients.kubernetes.drain import blocking_budgets
 from tests.clients.kubernetes.server import Api, node, pod
 
 
@@ -20,7 +20,7 @@ def api(*pdbs: dict[str, Any]) -> Api:
 
 async def blocking(server: Api, *addresses: str) -> list[str]:
     async with server.client() as client:
-        return [str(blocker) for blocker in await drain.blocking_budgets(client, addresses)]
+        return [str(blocker) for blocker in await blocking_budgets(client, addresses)]
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ async def test_budget_is_degraded_only_by_unhealthy_pods(expected, finished, is_
     server = api(budget(0, pods=expected))
     server.pods += [pod("job", "a") | {"status": {"phase": "Succeeded"}}] * finished
     async with server.client() as client:
-        assert [found.is_degraded for found in await drain.blocking_budgets(client, ["192.0.2.1"])] == [is_degraded]
+        assert [found.is_degraded for found in await blocking_budgets(client, ["192.0.2.1"])] == [is_degraded]
 
 
 async def test_pods_are_listed_with_the_budgets_selector() -> None:
