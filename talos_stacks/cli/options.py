@@ -25,7 +25,9 @@ from talos_stacks.project.manual import restore_manual
 from talos_stacks.project.release import describe_newer_project
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
+    from talos_stacks.cli.deployed.cluster_context import ClusterContext
     from talos_stacks.cli.project.stackfile import StackFile
+    from talos_stacks.lifecycle.updates.differences import Requirements
 
 _ALLOWED_IN_NEWER_PROJECT = frozenset(
     {
@@ -188,3 +190,22 @@ def selected_stack(options: Options) -> "StackFile":
     name, folder = selected_stack_ref(options).name, resolve_project(options)
     restore_environment(folder)
     return read(name, folder)
+
+
+def deployed_stack(options: Options) -> "StackFile":
+    """Return the selected stack with its program's topology. With --talosconfig, the state may be unreadable."""
+    from talos_stacks.cli.deployed.backend import decrypted_resources_if_available
+    from talos_stacks.cli.deployed.program_topology import with_program_topology
+
+    stack = selected_stack(options)
+    if options.talosconfig:
+        return with_program_topology(stack, decrypted_resources_if_available)
+    return with_program_topology(stack)
+
+
+def load_context(options: Options, requirements: "Requirements | None" = None) -> "ClusterContext":
+    """Return the selected cluster, whose gateway ports stay open until the command ends. Raises CliError."""
+    from talos_stacks.cli.deployed.cluster_context import open_context
+    from talos_stacks.lifecycle.updates.differences import Requirements
+
+    return open_context(deployed_stack(options), requirements or Requirements(), options.cleanup, options.talosconfig)

@@ -15,8 +15,7 @@ from talos_stacks.cli.decorators import SINGLE_STACK, command, node_option, outp
 from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
-from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.terminal import print_progress, print_unmasked
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import talosconfig

@@ -19,9 +19,8 @@ from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_
 from talos_stacks.cli.deployed.leftovers import describe_leftovers
 from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
-from talos_stacks.cli.deployed.program_topology import deployed_stack
 from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, printable

@@ -30,10 +30,9 @@ from talos_stacks.cli.decorators import (
 )
 from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
-from talos_stacks.cli.deployed.node_ports import keep_ports_open
-from talos_stacks.cli.deployed.program_topology import deployed_stack
+from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.options import Options, resolve_project
+from talos_stacks.cli.options import Options, deployed_stack, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.console.hints import address_hints
@@ -192,7 +191,7 @@ def _compare_nodes(options: DiffOptions) -> Comparison:
     prepared = prepare(stack, state=stack_state)
     use_routes(prepared.plan.topology)
     nodes = prepared.nodes(options.node)
-    keep_ports_open(options, stack, prepared.plan.topology)
+    options.cleanup.enter_context(reaching_nodes(stack, prepared.plan.topology))
     credentials = (
         running_configs.read_talosconfig(options.talosconfig)
         if stack_state is None

@@ -11,8 +11,7 @@ from talos_stacks.cli.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
 from talos_stacks.cli.deployed import state
-from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core.environment import qualify

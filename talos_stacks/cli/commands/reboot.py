@@ -8,10 +8,10 @@ import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.plan_text import format_batches
 from talos_stacks.cli.output.terminal import print_progress, print_result

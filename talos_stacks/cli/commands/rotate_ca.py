@@ -12,8 +12,7 @@ from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.labs import pulumi_config_file, resume_command
-from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.cli.project.stackfile import read

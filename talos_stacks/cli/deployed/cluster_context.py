@@ -3,14 +3,14 @@
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Any, TypeVar
 
 from talos_stacks.cli.deployed import running_configs, state
-from talos_stacks.cli.deployed.node_ports import keep_ports_open
-from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
@@ -114,29 +114,29 @@ class ClusterContext:
             raise CliError("\n".join([*problems, f"nothing was changed in {self.stack.name}"]))
 
 
-def load_context(options: Options, requirements: Requirements | None = None) -> ClusterContext:
-    """Read the stack file and the state, and compare them with each other and with the cluster. Raises CliError.
+def open_context(
+    stack: StackFile, requirements: Requirements, cleanup: ExitStack, talosconfig: Path | None = None
+) -> ClusterContext:
+    """Read the state, and compare it with the stack file and with the cluster. Raises CliError.
 
-    A gateway's ports to the nodes stay open until ``options.cleanup`` closes.
+    A gateway's ports to the nodes stay open until ``cleanup`` closes.
     """
-    stack = deployed_stack(options)
     topology = load_topology(stack)
     deployed: DeployedState | None
-    if options.talosconfig:
-        credentials = running_configs.read_talosconfig(options.talosconfig)
+    if talosconfig:
+        credentials = running_configs.read_talosconfig(talosconfig)
         deployed = state.read_if_available(stack)
         if deployed and not _is_issued_by(credentials, deployed):
             raise CliError(
-                f"{options.talosconfig}: its current context is not for the cluster {deployed.cluster_name} of stack"
+                f"{talosconfig}: its current context is not for the cluster {deployed.cluster_name} of stack"
                 f" {stack.name}, because it trusts another Talos CA; use a talosconfig of that cluster, or omit"
                 " --talosconfig"
             )
-        keep_ports_open(options, stack, topology)
+        cleanup.enter_context(reaching_nodes(stack, topology))
     else:
         deployed = state.read(stack)
-        keep_ports_open(options, stack, topology)
+        cleanup.enter_context(reaching_nodes(stack, topology))
         credentials = accepted_credentials(topology.nodes, deployed)
-    requirements = requirements or Requirements()
     if deployed and requirements.release and (problem := describe_newer_state(stack.name, deployed.written_by)):
         raise CliError(f"nothing was changed: {problem}")
     if deployed:

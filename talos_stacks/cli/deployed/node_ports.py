@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.terminal import warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
@@ -38,12 +37,6 @@ def note_closed_ports(topology: Topology) -> None:
             f"platform.talosApi.open is during-up, so {tools} can use the gateway's ports only while"
             " `talos-stacks status --watch` runs in another terminal"
         )
-
-
-def keep_ports_open(options: Options, stack: StackFile, topology: Topology) -> None:
-    """Keep the ports to the deployed nodes open until the command ends. Raises CliError."""
-    if has_closed_ports(topology):
-        options.cleanup.enter_context(reaching_nodes(stack, topology))
 
 
 @contextmanager

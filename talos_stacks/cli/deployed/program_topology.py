@@ -4,19 +4,10 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.state import StateIndex
 from talos_stacks.state.own_program import stored_topology
-
-
-def deployed_stack(options: Options) -> StackFile:
-    """Return the selected stack with its program's topology. With --talosconfig, the state may be unreadable."""
-    stack = selected_stack(options)
-    if options.talosconfig:
-        return with_program_topology(stack, backend.decrypted_resources_if_available)
-    return with_program_topology(stack)
 
 
 def with_program_topology(

@@ -5,6 +5,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.state import read
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
@@ -54,9 +55,7 @@ class StackState:
 
     @cached_property
     def _decrypted(self) -> "DeployedState | CliError":
-        from talos_stacks.cli.deployed import state  # slow to import
-
         try:
-            return state.read(self._stack)
+            return read(self._stack)
         except CliError as error:
             return error

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.output.terminal import print_progress, warn
@@ -14,19 +15,20 @@ from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.machine_secrets import DeployedSecrets
 from talos_stacks.state.own_program import cluster_urns
 from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
+
+if TYPE_CHECKING:
+    from talos_stacks.state.deployed import DeployedState
 
 
 class NotDeployedError(CliError):
     """A stack's state has no cluster."""
 
 
-def read(stack: StackFile) -> DeployedState:
+def read(stack: StackFile) -> "DeployedState":
     """Read a stack's state. Raises CliError if it is missing or unreadable, or has no machine secrets."""
     ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor() as executor:  # each Pulumi command is slow, so run both at once
@@ -35,9 +37,11 @@ def read(stack: StackFile) -> DeployedState:
         return from_resources(stack, resources, config.result() if config else {})
 
 
-def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState | None:
+def read_imported_secrets(stack: StackFile, topology: Topology) -> "DeployedState | None":
     """Return a state with only the secrets that the first update would import, or None. Raises CliError."""
-    from talos_stacks.migration.secrets_source import secrets_source  # slow to import, and rarely needed
+    from talos_stacks.migration.secrets_source import secrets_source  # these are slow to import
+    from talos_stacks.state.deployed import DeployedState
+    from talos_stacks.state.machine_secrets import DeployedSecrets
 
     config = backend.secret_config(stack) if stack.may_have_secrets else {}
     source = secrets_source(topology, stack.folder, config)
@@ -50,7 +54,7 @@ def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState
     return DeployedState(secrets=DeployedSecrets.of_bundle(source.bundle), config=config)
 
 
-def read_if_available(stack: StackFile) -> DeployedState | None:
+def read_if_available(stack: StackFile) -> "DeployedState | None":
     """Return the state of a complete cluster, or None if this computer cannot read one within seconds."""
     resources = backend.decrypted_resources_if_available(stack) if stack.exported is None else stack.exported
     if not StateIndex(resources).cluster.only(tokens.KUBECONFIG):
@@ -61,8 +65,11 @@ def read_if_available(stack: StackFile) -> DeployedState | None:
         return None
 
 
-def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> DeployedState:
+def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> "DeployedState":
     """Read decrypted resources. Raises CliError if they contain no machine secrets."""
+    from talos_stacks.state.deployed import DeployedState  # these are slow to import
+    from talos_stacks.state.machine_secrets import DeployedSecrets
+
     whole = StateIndex(resources)
     state = whole.cluster
     if not state.outputs(tokens.SECRETS):

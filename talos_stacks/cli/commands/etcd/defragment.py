@@ -4,9 +4,9 @@ import click
 
 from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.deployed.outages import CommandLock
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health import etcd_maintenance

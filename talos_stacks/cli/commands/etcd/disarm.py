@@ -1,8 +1,8 @@
 """`talos-stacks etcd disarm`: clear the alarms with which etcd rejects writes."""
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
+from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.clients.talos.pool import has_talos

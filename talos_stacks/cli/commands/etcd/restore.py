@@ -11,10 +11,10 @@ from talos_stacks.cli.commands.etcd.decrypt import identity_option, read_identit
 from talos_stacks.cli.commands.etcd.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks
 from talos_stacks.cli.deployed.snapshots import own_keys
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.clients.talos import NotReady

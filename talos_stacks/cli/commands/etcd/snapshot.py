@@ -7,9 +7,9 @@ import click
 
 from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.deployed.cluster_context import load_context, run_async
+from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.snapshots import snapshot_target
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.core.errors import CliError

@@ -12,8 +12,8 @@ from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress, clean_u
 from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
 from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
+from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError

@@ -12,8 +12,7 @@ from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.deployed.node_ports import note_closed_ports
-from talos_stacks.cli.deployed.program_topology import deployed_stack
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.terminal import print_result, print_unmasked
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError

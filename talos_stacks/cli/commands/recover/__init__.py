@@ -4,7 +4,7 @@ import click
 
 from talos_stacks.cli.commands.recover.cordons import uncordon
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.backend import pulumi_stack
 from talos_stacks.cli.options import Options, selected_stack_ref
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
@@ -62,8 +62,8 @@ def run(
     """Recover the stack, and uncordon its nodes. An invalid stack file prevents only the latter."""
     if forget_vm is not None and accept_vm is not None:
         raise CliError("--forget-vm and --accept-vm cannot be combined; pass only one")
-    stack, executable = selected_stack_ref(options), pulumi_executable()
-    target = PulumiStack(executable, qualify(stack.name), stack.folder)
+    stack = selected_stack_ref(options)
+    target = pulumi_stack(stack)
     if forget_vm is not None or accept_vm is not None:
         if restore or options.talosconfig:
             raise CliError("--forget-vm and --accept-vm need a complete state; first restore or rebuild it")
@@ -74,7 +74,7 @@ def run(
             return vms.forget_vm(stack, target, forget_vm)
         return vms.accept_vm(stack, target, accept_vm or "")
     if options.talosconfig is None:
-        return recovery.run(target, force, restore, lambda: uncordon(target), may_leave_orphans=leave_orphans)
+        return recovery.run(target, force, restore, lambda: uncordon(options, target), may_leave_orphans=leave_orphans)
     if restore:
         raise CliError("--restore uses a backup, and --talosconfig rebuilds the state without one; pass only one")
     from talos_stacks.cli.commands.recover.rebuild import rebuild  # slow to import

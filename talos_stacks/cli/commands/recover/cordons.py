@@ -1,32 +1,31 @@
 """Uncordon the nodes that an interrupted update or command left cordoned, including kubeadm's."""
 
 from contextlib import ExitStack
+from dataclasses import replace
 
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.options import Options, deployed_stack, load_context
 from talos_stacks.cli.output.terminal import warn
-from talos_stacks.core.environment import StackName, use_organization
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 
 
-def uncordon(target: PulumiStack) -> list[str]:
+def uncordon(options: Options, target: PulumiStack) -> list[str]:
     """Remove our cordons from the healthy nodes, and return a line for each. A failure is only a warning."""
     deployed = DeployedState.of(StateIndex.of_deployment(target.deployment()))
     if not (deployed.is_bootstrapped or deployed.has_imported_secrets):
         return []
-    from talos_stacks.cli.deployed.cluster_context import load_context, load_topology, run_async  # slow to import
+    from talos_stacks.cli.deployed.cluster_context import load_topology, run_async  # slow to import
     from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
     from talos_stacks.cli.deployed.outages import CommandLock
-    from talos_stacks.cli.deployed.program_topology import deployed_stack
     from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
     from talos_stacks.topology.stackfile import StackFileError
 
     lines: list[str] = []
     try:
-        with use_organization(StackName.parse(target.name).organization), ExitStack() as cleanup:
-            options = Options(stack_name=StackName(target.short_name), project=target.folder, cleanup=cleanup)
+        with ExitStack() as cleanup:  # The gateway's ports close before the stack is called ready.
+            options = replace(options, cleanup=cleanup)
             if not deployed.is_bootstrapped and load_topology(deployed_stack(options)).migration is None:
                 return []  # Only a migration drains nodes in a stack's first update.
             context = load_context(options)

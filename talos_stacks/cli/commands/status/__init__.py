@@ -88,7 +88,8 @@ def run(options: Options, watch: bool, interval: float) -> int:
     with ThreadPoolExecutor() as executor:
         resources = None if options.talosconfig else executor.submit(backend.decrypted_resources, stack)
         from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state
-        from talos_stacks.cli.deployed.program_topology import deployed_stack, with_program_topology
+        from talos_stacks.cli.deployed.program_topology import with_program_topology
+        from talos_stacks.cli.options import deployed_stack
 
         if resources is None:
             return show(options, deployed_stack(options), None, pause)
