@@ -17,8 +17,8 @@ from typing import Any
 import pulumi
 
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.credential_copies import StackCredentials, replaced_logins, with_inputs
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.invocation import invocations, option_values
 from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.platforms.trust import PlatformApi, with_deployed_api

@@ -18,8 +18,8 @@ async def open_gateway_ports(plan: RenderedStack) -> None:
         return
     if not plan.topology.platform.gateway_addresses:
         return
+    from talos_stacks.core.errors import PulumiError
     from talos_stacks.engine.engine import Engine  # these are slow to import
-    from talos_stacks.engine.errors import PulumiError
     from talos_stacks.engine.ports.port_forwards import gateway_type
     from talos_stacks.engine.ports.port_keeper import PortKeeper
     from talos_stacks.platforms.gateway import PortForwardError

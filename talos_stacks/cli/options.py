@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from talos_stacks.cli.output.terminal import warn
+from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.environment import StackName
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import project_name
@@ -25,8 +25,8 @@ from talos_stacks.project.manual import restore_manual
 from talos_stacks.project.release import describe_newer_project
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
-    from talos_stacks.cli.deployed.cluster_context import ClusterContext
-    from talos_stacks.cli.project.stackfile import StackFile
+    from talos_stacks.engine.cluster.context import ClusterContext
+    from talos_stacks.engine.stack_file import StackFile
     from talos_stacks.lifecycle.updates.differences import Requirements
 
 _ALLOWED_IN_NEWER_PROJECT = frozenset(
@@ -111,7 +111,7 @@ def _nearest_project() -> Path:
 
 def selected_stacks(options: Options, *, clusters: bool = True) -> tuple["StackFile", ...]:
     """Read the stack that --stack names, or else all stacks. With ``clusters``, "all" skips those without a cluster."""
-    from talos_stacks.cli.project.stackfile import read
+    from talos_stacks.engine.stack_file import read
 
     folder = resolve_project(options)
     files = (read(name, folder) for name in selected_stack_names(options))
@@ -185,7 +185,7 @@ def selected_stack_ref(options: Options, *, unasked: str = "") -> StackRef:
 
 def selected_stack(options: Options) -> "StackFile":
     """Read the stack that --stack or PULUMI_STACK names, or else the default one."""
-    from talos_stacks.cli.project.stackfile import read
+    from talos_stacks.engine.stack_file import read
 
     name, folder = selected_stack_ref(options).name, resolve_project(options)
     restore_environment(folder)
@@ -194,8 +194,8 @@ def selected_stack(options: Options) -> "StackFile":
 
 def deployed_stack(options: Options) -> "StackFile":
     """Return the selected stack with its program's topology. With --talosconfig, the state may be unreadable."""
-    from talos_stacks.cli.deployed.backend import decrypted_resources_if_available
-    from talos_stacks.cli.deployed.program_topology import with_program_topology
+    from talos_stacks.engine.backend import decrypted_resources_if_available
+    from talos_stacks.engine.stack_state import with_program_topology
 
     stack = selected_stack(options)
     if options.talosconfig:
@@ -205,7 +205,7 @@ def deployed_stack(options: Options) -> "StackFile":
 
 def load_context(options: Options, requirements: "Requirements | None" = None) -> "ClusterContext":
     """Return the selected cluster, whose gateway ports stay open until the command ends. Raises CliError."""
-    from talos_stacks.cli.deployed.cluster_context import open_context
+    from talos_stacks.engine.cluster.context import open_context
     from talos_stacks.lifecycle.updates.differences import Requirements
 
     return open_context(deployed_stack(options), requirements or Requirements(), options.cleanup, options.talosconfig)

@@ -7,3 +7,7 @@ class OperationError(Exception):
 
 class CliError(Exception):
     """An error that the user can fix. Only its message is shown: one sentence, or one line per problem."""
+
+
+class PulumiError(CliError):
+    """A Pulumi command failed or was not safe to run. The message gives the reason and the fix."""

@@ -11,8 +11,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.flags import (
     RUN_PROGRAM,
     SELECTING_FLAGS,

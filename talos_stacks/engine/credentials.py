@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import ONLY_STATE
 from talos_stacks.engine.credential_copies import (
     AccessProblem,
@@ -21,7 +22,6 @@ from talos_stacks.engine.credential_copies import (
     replaced_logins,
     with_inputs,
 )
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.ports.port_forwards import configured_cluster
 from talos_stacks.engine.preview import run_program

@@ -8,7 +8,7 @@ from typing import Self
 
 import psutil
 
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.flags import STACK_FLAGS, variable_of
 from talos_stacks.engine.invocation import invocations
 from talos_stacks.engine.stack import PulumiStack, run_pulumi

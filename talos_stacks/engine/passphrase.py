@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from talos_stacks.core.console import terminal_clock
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.stack import PulumiStack, is_cloud, stack_setting
 from talos_stacks.findings import Finding, Location
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import UNREACHABLE_VMS
 from talos_stacks.core.progress import EventKind
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.flags import selects_resources
 from talos_stacks.engine.launcher import Result
 from talos_stacks.engine.stack import PulumiStack, combined_output, parse_json

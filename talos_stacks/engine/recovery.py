@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import write_message
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.lock_holders import (
     LockHolder,
     blocking_holders,

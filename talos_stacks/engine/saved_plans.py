@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any, Self
 
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.erasures import Erasure, find_erasures
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.lock_holders import describe_lock
 from talos_stacks.engine.preview import PulumiPreview, run_preview
 from talos_stacks.engine.stack import PulumiStack

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.core.environment import StackName, qualify
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 from talos_stacks.core.secrets.masking import add_credentials, add_secrets
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.flags import (
     STACK_FLAGS,
     flag_values,

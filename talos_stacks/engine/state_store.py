@@ -22,7 +22,7 @@ from talos_stacks.clients.object_store import (
     upload_options,
     with_proxy_rules,
 )
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.statefiles import SCHEME, backend_folder, lock_folder
 from talos_stacks.findings import plural
 from talos_stacks.project import PROJECT

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.cli.options import Options, project_folder, selected_stack_ref
-from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.tools import ToolError
 from talos_stacks.findings import join_names

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import pytest
 
-from talos_stacks.cli.commands.recover.running_cluster import read_secrets
+from talos_stacks.cli.commands.recover.rebuild import read_secrets
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.stack import PulumiStack
@@ -129,8 +129,8 @@ async def test_cluster_without_state_and_etcd_is_restored_with_another_key(singl
     machine.wipe_etcd()
     await machine.power_on()
     await until(lambda: lab.is_reachable(machine), "cp1 responds")
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read_if_available", lambda _: None)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", pytest.fail)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read_if_available", lambda _: None)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", pytest.fail)
     rebuild = (read_secrets, load(single.cluster), Roster({}), lab.credentials())
     with pytest.raises(CliError, match="no control plane has etcd") as error:
         await asyncio.to_thread(*rebuild)

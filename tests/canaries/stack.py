@@ -21,11 +21,12 @@ from talos_stacks.components.state.previous import StateReader
 
 from talos_stacks.cli.commands import diff, preview
 from talos_stacks.cli.commands.preview import changes
-from talos_stacks.cli.deployed import backend, running_configs, stack_state
 from talos_stacks.cli.main import main
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.cli.output.html_report.page import grouped
 from talos_stacks.core.secrets import masking
+from talos_stacks.engine import backend, stack_state
+from talos_stacks.engine.cluster import running_configs
 from talos_stacks.engine.preview import PulumiPreview, _parse_step
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode

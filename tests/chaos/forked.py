@@ -10,8 +10,8 @@ from multiprocessing.context import ForkServerProcess
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.deployed import state
 from talos_stacks.cli.main import main
+from talos_stacks.engine import stack_state
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
@@ -137,8 +137,8 @@ def _run_in_lab(
 
 def _run_cli(output_file: Path, state_file: Path, arguments: Sequence[str]) -> None:
     """Run ``talos-stacks`` with its standard output in a file. Pulumi's state has only the first nodes."""
-    read_first_state, record = state.read, json.loads(state_file.read_text())
-    state.read = lambda stack: run.with_record(read_first_state(stack), record)
+    read_first_state, record = stack_state.read, json.loads(state_file.read_text())
+    stack_state.read = lambda stack: run.with_record(read_first_state(stack), record)
     restore.LEADERLESS_SECONDS = 3.0  # Seconds. A lab elects a leader sooner than a real cluster.
     with output_file.open("w") as out, contextlib.redirect_stdout(out):
         code = main(arguments)

@@ -39,8 +39,8 @@ def fake_nodes(checkout: Path, bundle: Bundle, monkeypatch: pytest.MonkeyPatch) 
     client = client_certificate(bundle.os)
     credentials = Credentials(bundle.os.crt.encode(), client.crt.encode(), client.key.encode())
     nodes = FakeNodes(checkout, bundle, credentials)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", nodes.state)
-    monkeypatch.setattr("talos_stacks.cli.deployed.running_configs.fetch_configs", nodes.ask)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", nodes.state)
+    monkeypatch.setattr("talos_stacks.engine.cluster.running_configs.fetch_configs", nodes.ask)
     (checkout / "talosconfig").write_text(talosconfig("lab", bundle.os.crt, client))
     return nodes
 

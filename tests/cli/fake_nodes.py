@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.engine.cluster.running_configs import RunningConfig
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.machinery import Bundle
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node

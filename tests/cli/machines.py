@@ -86,7 +86,7 @@ class Commands:
         stack_state = replace(
             without_nodes, nodes=nodes, memberships=frozenset(nodes), is_bootstrapped=True, kubeconfig=("urn", "server")
         )
-        monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)
+        monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: stack_state)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))
 

@@ -65,6 +65,6 @@ def migrated_cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> 
 
     monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.ready_api", api)
     monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.etcd.views", views)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: fake.state)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: fake.state)
     monkeypatch.setattr(finish, "run_preview", Mock(side_effect=AssertionError("the token must not be replaced")))
     return fake

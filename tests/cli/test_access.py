@@ -12,10 +12,10 @@ import yaml
 from cryptography import x509
 
 from talos_stacks.cli.commands import access
-from talos_stacks.cli.deployed import audit, state
+from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.main import main
-from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.engine import stack_file, stack_state
 from talos_stacks.machinery import Bundle, generate_secrets
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import load
@@ -34,7 +34,7 @@ READER = ["access", "--stack", "homelab", "--role", "os:reader"]
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Use a temporary state directory for the audit log, and a fake Pulumi state."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    monkeypatch.setattr(state, "read", lambda _: deployed_state(SECRETS, Credentials(b"", b"", b""), {}))
+    monkeypatch.setattr(stack_state, "read", lambda _: deployed_state(SECRETS, Credentials(b"", b"", b""), {}))
     return tmp_path
 
 
@@ -53,17 +53,17 @@ def secrets_in(bundle: Bundle) -> list[str]:
 
 
 def test_pending_move_does_not_reach_the_talosconfig(capsys, monkeypatch):
-    first = load(stackfile.read("homelab", ROOT).cluster).controlplanes[0].name
-    deployed = replace(state.read(None), nodes={first: AppliedConfig("", "192.168.1.99", "")})
-    monkeypatch.setattr(state, "read", lambda _: deployed)
+    first = load(stack_file.read("homelab", ROOT).cluster).controlplanes[0].name
+    deployed = replace(stack_state.read(None), nodes={first: AppliedConfig("", "192.168.1.99", "")})
+    monkeypatch.setattr(stack_state, "read", lambda _: deployed)
     assert main([*READER, "--node", first]) == 0
     context = yaml.safe_load(capsys.readouterr().out)["contexts"]["reader@homelab"]
     assert context["endpoints"] == context["nodes"] == ["192.168.1.99"]
 
 
 def test_rejected_copy_gets_no_credentials_for_the_original(capsys, monkeypatch):
-    deployed = replace(state.read(None), has_imported_secrets=True)
-    monkeypatch.setattr(state, "read", lambda _: deployed)
+    deployed = replace(stack_state.read(None), has_imported_secrets=True)
+    monkeypatch.setattr(stack_state, "read", lambda _: deployed)
     assert main(READER) == 1
     assert "could only reach another stack's machines" in " ".join(capsys.readouterr().err.split())
     assert audit_entries() == []

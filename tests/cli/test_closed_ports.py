@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands import doctor
-from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.engine.cluster.running_configs import read_talosconfig
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.restore import prove_quorum_loss
@@ -45,9 +45,9 @@ def cloud(checkout, bundle, tmp_path, monkeypatch):
         bundle, Credentials(bundle.os.crt.encode(), client.crt.encode(), client.key.encode()), secrets
     )
     state = replace(state, nodes=nodes, memberships=frozenset(nodes), is_bootstrapped=True)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: state)
-    monkeypatch.setattr("talos_stacks.cli.deployed.backend.pulumi_stack", lambda _: cloud.stack)
-    monkeypatch.setattr("talos_stacks.cli.deployed.node_ports.demands_certificate", AsyncMock(return_value=False))
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: state)
+    monkeypatch.setattr("talos_stacks.engine.backend.pulumi_stack", lambda _: cloud.stack)
+    monkeypatch.setattr("talos_stacks.engine.cluster.node_ports.demands_certificate", AsyncMock(return_value=False))
     cloud.at_calls = []
 
     async def refuse(*_, **__):
@@ -85,7 +85,7 @@ def test_command_opens_no_port_to_a_node_that_is_not_deployed(cloud, run):
 def test_command_without_the_secrets_continues_only_if_ports_are_open(cloud, run, monkeypatch):
     del cloud.config["talos-stacks:scalewaySecretKey"]
     assert "PULUMI_CONFIG_PASSPHRASE" in run("etcd", "status")[2] and not cloud.at_calls
-    monkeypatch.setattr("talos_stacks.cli.deployed.node_ports.demands_certificate", AsyncMock(return_value=True))
+    monkeypatch.setattr("talos_stacks.engine.cluster.node_ports.demands_certificate", AsyncMock(return_value=True))
     assert "this command continues" in run("etcd", "status")[2] and cloud.at_calls
 
 

@@ -5,9 +5,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.deployed.cluster_context import ClusterContext
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.engine.cluster.context import ClusterContext
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import example_topology

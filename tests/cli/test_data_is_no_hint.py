@@ -7,8 +7,8 @@ import pytest
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.update.report import diff_lines
-from talos_stacks.cli.output.terminal import print_json
 from talos_stacks.core.console.hints import hints_for
+from talos_stacks.core.console.terminal import print_json
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.internal_variables import LAB_PREFIX
 from talos_stacks.findings import show

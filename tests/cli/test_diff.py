@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.deployed import running_configs
-from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.cluster.running_configs import RunningConfig
 from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfig
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.states import with_configs
@@ -310,10 +310,10 @@ class TestRunningNodes:
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
         monkeypatch.setattr(
-            "talos_stacks.cli.deployed.state.read", lambda stack: with_configs(fake_nodes.state(stack), applied)
+            "talos_stacks.engine.stack_state.read", lambda stack: with_configs(fake_nodes.state(stack), applied)
         )
         monkeypatch.setattr(
-            "talos_stacks.cli.deployed.running_configs.fetch_configs",
+            "talos_stacks.engine.cluster.running_configs.fetch_configs",
             lambda nodes, _: [RunningConfig(nodes[0], error="it is in maintenance mode", in_maintenance=True)],
         )
         _, _, err = run("diff", "--node", "lab-worker-01")
@@ -343,7 +343,7 @@ class TestRunningNodes:
     def test_secrets_are_not_compared_with_a_talosconfig(
         self, run: Run, machines: dict[str, str], monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr("talos_stacks.cli.deployed.state.read", None)
+        monkeypatch.setattr("talos_stacks.engine.stack_state.read", None)
         code, out, err = run("diff", "--talosconfig", "talosconfig")
         assert (code, out) == (0, "no difference (5 nodes)\n")
         assert err.startswith("warning: secrets are not compared")

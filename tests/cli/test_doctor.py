@@ -16,8 +16,8 @@ from talos_stacks.cli.commands.doctor.backend import check_backend
 from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
 from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes, check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
-from talos_stacks.cli.deployed import plugins as provider_plugins
 from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools import plugins as provider_plugins
 from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.findings import Severity
 from talos_stacks.topology import load

@@ -11,7 +11,7 @@ import pytest
 from talos_stacks.cli.commands import schema
 from talos_stacks.cli.main import main
 from talos_stacks.cli.output.diagram import MAX_BOXES, build_diagram
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.stack_file import read
 from talos_stacks.topology import load
 from talos_stacks.topology.stackfile import names as stacks
 from tests.machineconfig.stacks import stack

@@ -174,10 +174,8 @@ async def test_member_down_blocks_defragment_but_not_snapshot(commands: Commands
 
 async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     secrets: dict[str, str] = {}
-    monkeypatch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: secrets)
-    monkeypatch.setattr(
-        "talos_stacks.cli.deployed.backend.set_secret", lambda _, key, value: secrets.update({key: value})
-    )
+    monkeypatch.setattr("talos_stacks.engine.backend.secret_config", lambda _: secrets)
+    monkeypatch.setattr("talos_stacks.engine.backend.set_secret", lambda _, key, value: secrets.update({key: value}))
     code, out, err = await commands.run("etcd", "key")
     assert code == 0 and list(secrets) == ["snapshotIdentity"]
     assert out.strip() == settings.recipient_of(secrets["snapshotIdentity"])

@@ -6,9 +6,8 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.main import main
-from talos_stacks.cli.project import stackfile
+from talos_stacks.engine import backend, stack_file
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 from tests.cli.support import ROOT
@@ -27,7 +26,7 @@ def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     (tmp_path / "patches").mkdir()
     with Path(shutil.copy(ROOT / "Pulumi.lab.yaml", tmp_path)).open("a") as file:
         file.write(f"    backup: {{ recipients: [{second_recipient}, {settings.recipient_of(old)}], to: backups }}\n")
-    stack = stackfile.read("lab", tmp_path)
+    stack = stack_file.read("lab", tmp_path)
     backend.create_stack(stack)
     backend.set_secret(stack, SNAPSHOT_IDENTITY_KEY, old)
     monkeypatch.setenv("LAB_STACK", "lab")
@@ -38,7 +37,7 @@ def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     assert "only the lab's copy of the stack file has it" in err and "commit" not in err
     new = out.strip()
     assert new != settings.recipient_of(old)
-    assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [second_recipient, new]
+    assert stack_file.read("lab", tmp_path).cluster["backup"]["recipients"] == [second_recipient, new]
     assert "AGE-SECRET-KEY" not in out + err + stack.path.read_text()
     identities = settings.parse_identities(backend.secret_config(stack)[SNAPSHOT_IDENTITY_KEY])
     for recipient in settings.recipients([new, settings.recipient_of(old)]):

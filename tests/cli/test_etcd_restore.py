@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.cli.commands.etcd import restore
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots import bolt
 from talos_stacks.lifecycle.snapshots.content import Member, fingerprints, format_cas
@@ -132,7 +132,7 @@ async def test_database_with_one_damaged_meta_page_is_restored_from_the_other(cl
 
 
 async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state(commands, tmp_path, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read_if_available", lambda _: None)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read_if_available", lambda _: None)
     other = await snapshot_of_another_cluster(tmp_path / "other")
     talosconfig = str(await commands.write_talosconfig("os:admin"))
     for credentials in ((), ("--talosconfig", talosconfig)):
@@ -159,7 +159,7 @@ async def test_members_that_return_during_the_question_stop_the_restore(commands
     await until(is_leaderless, "cp1 has no leader")
     monkeypatch.setattr(restore, "confirm", lambda *_: asyncio.run_coroutine_threadsafe(bring_back(), loop).result())
     # The lock of a failed update does not delay the repair.
-    monkeypatch.setattr("talos_stacks.cli.deployed.outages.require_unlocked", Mock(side_effect=PulumiError("locked")))
+    monkeypatch.setattr("talos_stacks.engine.cluster.outages.require_unlocked", Mock(side_effect=PulumiError("locked")))
     error = await rejected(commands, own, *LOST, *options)
     assert "continuing without the stack's lock" in error
     assert ("cp2, cp3 still responds" if options else "etcd still has a leader") in error

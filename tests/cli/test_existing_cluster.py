@@ -7,11 +7,10 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.up import preparation
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.project.stackfile import read
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import CliError, PulumiError
+from talos_stacks.engine import backend
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_file import read
 from tests.e2e.support.small import small_cluster
 
 CLUSTER = small_cluster("bare-metal")

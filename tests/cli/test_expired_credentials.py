@@ -15,10 +15,10 @@ from talos_stacks.clients.openstack import Cloud, CloudError
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.credential_copies import StackCredentials, renewed_certificates, replaced_logins, with_inputs
 from talos_stacks.engine.credentials import find_outdated
 from talos_stacks.engine.destroy.checks import require_access
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.plugin import server
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.machinery.importing import is_issued_by

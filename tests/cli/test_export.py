@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.engine import stack_file
 from talos_stacks.state.deployed import AppliedConfig
 from tests.cli.states import deployed_state
 from tests.docs.outputs import assert_documented
@@ -20,20 +20,20 @@ pytestmark = pytest.mark.slow
 def deployed(bundle, checkout, monkeypatch):
     """The state of the stack `lab` after an update with the current files."""
     empty = deployed_state(bundle, Credentials(b"", b"", b""))
-    prepared = prepare(stackfile.read("lab", checkout), empty)
+    prepared = prepare(stack_file.read("lab", checkout), empty)
     nodes = {
         node.name: AppliedConfig(f"::::::{node.name}", str(node.address), prepared.final(node))
         for node in prepared.plan.topology.nodes
     }
     state = replace(empty, nodes=nodes)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: state)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: state)
     return state
 
 
 @pytest.mark.parametrize("kind", ["talos", "kubernetes", "token"])
 def test_unfinished_rotation_is_rejected(run, checkout, deployed, monkeypatch, kind):
     monkeypatch.setattr(
-        "talos_stacks.cli.deployed.state.read", lambda _: replace(deployed, started_rotations={kind: 1})
+        "talos_stacks.engine.stack_state.read", lambda _: replace(deployed, started_rotations={kind: 1})
     )
     code, _, err = run("export", "--stack", "lab", "--out", "files")
     assert code == 1 and f"a rotation of lab is not complete ({kind})" in err and not (checkout / "files").exists()

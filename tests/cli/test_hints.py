@@ -27,7 +27,7 @@ def test_hint_names_the_stack_unless_it_is_the_default(
     monkeypatch.setenv("PULUMI_STACK", selected)
     if has_second_stack:
         shutil.copy(checkout / "Pulumi.lab.yaml", checkout / "Pulumi.prod.yaml")
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", Mock(side_effect=CliError("run `talos-stacks up`")))
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", Mock(side_effect=CliError("run `talos-stacks up`")))
     assert run("etcd", "status", "--stack", stack)[2] == f"error: run `talos-stacks up{added}`\n"
 
 

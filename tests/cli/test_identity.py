@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.cli.deployed import state
+from talos_stacks.engine import stack_state
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, INSTALLED
 from talos_stacks.lifecycle.health.polling import wait
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -23,7 +23,7 @@ CHANGING = (("reset", "cp2"), ("wipe", "cp2", "/dev/sdb"), ("reboot", "cp2"), ("
 def commands(cluster, tmp_path, monkeypatch):
     runner = Commands(cluster, tmp_path / "checkout")
     runner.patch_state(monkeypatch)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read_if_available", lambda _: None)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read_if_available", lambda _: None)
     return runner
 
 
@@ -38,9 +38,9 @@ def swap_addresses(commands, one, other):
 
 def record(monkeypatch, **nodes):
     """Change fields of nodes in the state."""
-    deployed = state.read(None)
+    deployed = stack_state.read(None)
     changed = {name: replace(node, **nodes.get(name, {})) for name, node in deployed.nodes.items()}
-    monkeypatch.setattr(state, "read", lambda _: replace(deployed, nodes=changed))
+    monkeypatch.setattr(stack_state, "read", lambda _: replace(deployed, nodes=changed))
 
 
 def writes(lab):
@@ -98,7 +98,7 @@ async def test_talosconfig_of_another_cluster_is_rejected(commands, role):
 
 async def test_talosconfig_is_compared_with_a_readable_state(commands, monkeypatch):
     """The other cluster may have the same name, node names and addresses."""
-    monkeypatch.setattr(state, "read_if_available", state.read)
+    monkeypatch.setattr(stack_state, "read_if_available", stack_state.read)
     other, file = generate_secrets("v1.6").os, commands.folder / "other.yaml"
     file.write_text(talosconfig("demo", other.crt, client_certificate(other)))
     assert "trusts another Talos CA" in await rejected(commands, "reset", "w1", "--yes", "--talosconfig", str(file))

@@ -31,10 +31,8 @@ def secrets(checkout: Path, files: Mapping[str, str], monkeypatch: pytest.Monkey
     """Write `pki` and `token` into the project, and return the stack's fake secrets."""
     write({**{f"pki/{name}": text for name, text in files.items()}, "token": f"{TOKEN}\n"}, checkout)
     stored: Secrets = {}
-    monkeypatch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: stored)
-    monkeypatch.setattr(
-        "talos_stacks.cli.deployed.backend.set_secret", lambda _, key, value: stored.update({key: value})
-    )
+    monkeypatch.setattr("talos_stacks.engine.backend.secret_config", lambda _: stored)
+    monkeypatch.setattr("talos_stacks.engine.backend.set_secret", lambda _, key, value: stored.update({key: value}))
     return stored
 
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.cli.deployed import state
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.internal_variables import LAB_PREFIX
+from talos_stacks.engine import stack_state
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.clients import kubeconfig
 from tests.cli.states import deployed_state
@@ -31,7 +31,7 @@ current-context: work
 
 def deploy(monkeypatch, admin):
     deployed = replace(deployed_state(SECRETS, Credentials(b"", b"", b"")), admin_kubeconfig=admin)
-    monkeypatch.setattr(state, "read", lambda _: deployed)
+    monkeypatch.setattr(stack_state, "read", lambda _: deployed)
 
 
 @pytest.fixture(autouse=True)

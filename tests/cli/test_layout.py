@@ -14,10 +14,10 @@ import yaml
 from talos_stacks.cli import main
 from talos_stacks.cli.commands.discover.scan import Scan
 from talos_stacks.cli.commands.login.credentials import IssuedCredentials
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.state import read as read_state
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.stack_state import read as read_state
 from talos_stacks.machinery import client_certificate, kubeconfig
 from talos_stacks.migration.talos.files import machines_in
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
@@ -200,13 +200,13 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
     pulumi.report = ProgramReport(deletion_obstacles=[])
     state = read_state(read("lab", fake_nodes.checkout))
     fake_nodes.credentials = state.credentials
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: state)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: state)
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: False)
     monkeypatch.setattr("asyncio.open_connection", AsyncMock(return_value=(None, Mock())))
     mock_http(monkeypatch, lambda _: httpx.Response(503))
     fake_updates(monkeypatch)
     pulumi.errors["ls"] = "error: the state is unreadable"
-    monkeypatch.setattr("talos_stacks.cli.deployed.backend.set_value", lambda *_: None)
+    monkeypatch.setattr("talos_stacks.engine.backend.set_value", lambda *_: None)
 
 
 @pytest.fixture

@@ -7,11 +7,11 @@ import pytest
 
 from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.options import Options
-from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import kubernetes
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_file
 from talos_stacks.state.host_outage import HostOutage
 from tests.checkout import ROOT
 
@@ -30,7 +30,7 @@ VOLUMES = [{"spec": {"csi": CSI, "claimRef": {"namespace": "shop", "name": "data
 @pytest.fixture
 def confirmation(monkeypatch, capsys):
     def run(stack, *responses):
-        monkeypatch.setattr(destroy, "deployed_stack", lambda _: stackfile.read(stack, ROOT))
+        monkeypatch.setattr(destroy, "deployed_stack", lambda _: stack_file.read(stack, ROOT))
         vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
         monkeypatch.setattr(destroy.destroy_checks, "_require_deletable", lambda *_: HostOutage())

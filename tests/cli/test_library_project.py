@@ -2,8 +2,8 @@
 
 from types import SimpleNamespace
 
-from talos_stacks.cli.deployed import state
 from talos_stacks.cli.project import projectfile
+from talos_stacks.engine import stack_state
 from talos_stacks.engine.stack import project_name
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.project import is_project
@@ -33,7 +33,7 @@ def test_state_is_read_from_cluster_component_only():
         resource(CLUSTER, outputs={"kubeconfig": secret("of this cluster")}),
         resource(f"{CLUSTER}${SECRETS}", outputs=secrets_outputs(bundle)),
     ]
-    result = state.from_resources(STACK, resources, {})
+    result = stack_state.from_resources(STACK, resources, {})
     assert (result.bundle.cluster_id, result.admin_kubeconfig) == (bundle.cluster_id, "of this cluster")
 
 
@@ -41,14 +41,16 @@ def test_destroy_keeps_protection_of_user_resources():
     foundation = "talos-stacks:scaleway:Foundation$scaleway"
     ours = [resource(types, protect=True) for types in (f"{CLUSTER}${SECRETS}", f"{foundation}:network/vpc:Vpc")]
     kept = [resource(types, protect=True) for types in ("example:index:Database", f"{foundation}:object/bucket:Bucket")]
-    assert state.protected_urns(StateIndex([*ours, *kept])) == [entry["urn"] for entry in ours]
+    assert stack_state.protected_urns(StateIndex([*ours, *kept])) == [entry["urn"] for entry in ours]
 
 
 def test_destroy_unprotects_only_the_secrets_that_the_cluster_was_given():
     given, other = (resource(f"{owner}${SECRETS}", protect=True) for owner in ("a:b:Given", "a:b:Other"))
     resources = [given, other, resource(CLUSTER, dependencies=[given["urn"]])]
-    assert state.protected_urns(StateIndex(resources)) == [given["urn"]]
-    assert state.protected_urns(StateIndex([given, other])) == []  # Nothing would reset the nodes that trust them.
+    assert stack_state.protected_urns(StateIndex(resources)) == [given["urn"]]
+    assert (
+        stack_state.protected_urns(StateIndex([given, other])) == []
+    )  # Nothing would reset the nodes that trust them.
 
 
 def test_declaring_the_plugin_marks_a_project(tmp_path):

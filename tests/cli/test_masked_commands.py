@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.secrets.masking import MASK, mask
+from talos_stacks.engine import backend
+from talos_stacks.engine.stack_file import read
 from tests.cli.states import secret
 from tests.cli.updates import fake_updates
 from tests.documents import document

@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.cli.commands.etcd import snapshot
-from talos_stacks.cli.deployed import state
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state
 from talos_stacks.project import release
 from talos_stacks.state.update_records import WRITTEN_BY
 from tests.checkout import VERSION
@@ -74,7 +74,7 @@ def test_interrupted_update_of_a_newer_release_is_not_recovered(run, newer_state
 
 @pytest.fixture
 def newer_cluster(fake_nodes, monkeypatch):
-    monkeypatch.setattr(state, "read", lambda stack: replace(fake_nodes.state(stack), written_by=("9.0.0",)))
+    monkeypatch.setattr(stack_state, "read", lambda stack: replace(fake_nodes.state(stack), written_by=("9.0.0",)))
 
 
 @pytest.mark.usefixtures("newer_cluster")
@@ -100,7 +100,7 @@ def test_snapshot_gets_past_a_newer_state_and_project(run, checkout, monkeypatch
         raise CliError("the cluster was loaded")
 
     (checkout / "talos-stacks.json").write_text(json.dumps({"version": "9.0.0"}))
-    monkeypatch.setattr("talos_stacks.cli.deployed.cluster_context.ClusterContext.require_identities", lambda _: None)
+    monkeypatch.setattr("talos_stacks.engine.cluster.context.ClusterContext.require_identities", lambda _: None)
     monkeypatch.setattr(snapshot, "snapshot_target", stop)
     _, _, err = run("etcd", "snapshot", "--stack", "lab")
     assert "warning: talos-stacks.json was written by" in err and "error: the cluster was loaded" in err

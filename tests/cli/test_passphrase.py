@@ -7,8 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.deployed import backend
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase
 from talos_stacks.project import StackRef
 from talos_stacks.simulator.lab.overrides import Passphrase

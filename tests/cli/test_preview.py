@@ -11,16 +11,15 @@ import yaml
 
 from talos_stacks.cli.commands.preview import changes, json_format, markdown
 from talos_stacks.cli.commands.preview.all_stacks import merged_lines
-from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
-from talos_stacks.cli.commands.preview.rollout import plan_of
-from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
+from talos_stacks.cli.commands.preview.changes import run_preview
+from talos_stacks.cli.commands.preview.summary import Preview, VersionChange, plan_of
 from talos_stacks.cli.commands.preview.text import lines, sections
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
+from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.stack_state import StackState
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
@@ -80,7 +79,7 @@ def build_preview(stack, digest, state, **queries):
     if state.manifests_resource:
         resources.append({"urn": "::::::m", "type": tokens.MANIFESTS, "inputs": state.manifests_resource.inputs})
     with pytest.MonkeyPatch.context() as patches:
-        patches.setattr("talos_stacks.cli.deployed.state.read", lambda _: state)
+        patches.setattr("talos_stacks.engine.stack_state.read", lambda _: state)
         return changes.summarize(stack, digest, state=StackState(stack, StateIndex(resources)), **queries)
 
 
@@ -190,7 +189,7 @@ def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
 def test_every_message_of_pulumi_preview_is_shown(kind, output, checkout, tmp_path, monkeypatch, run):
     (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": DIAGNOSTICS[kind]["diagnostics"]}))
     use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", Mock(side_effect=CliError("not deployed")))
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", Mock(side_effect=CliError("not deployed")))
     _, shown, _ = run("preview", "--stack", "lab", "--output", output)
     if output == "json":
         shown = "\n".join([*json.loads(shown)["warnings"], *json.loads(shown)["notes"]])
@@ -510,7 +509,7 @@ def test_refreshed_values_take_the_place_of_the_state(nodes, tmp_path, monkeypat
 
 
 def test_vm_is_drained_only_for_a_change_that_powers_it_off(nodes, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.commands.preview.rollout.PLATFORMS", {"bare-metal": PLATFORMS["proxmox"]})
+    monkeypatch.setattr("talos_stacks.cli.commands.preview.summary.PLATFORMS", {"bare-metal": PLATFORMS["proxmox"]})
     old = {"cpu": {"cores": 2}, "disks": [{"size": 20}]}
     changes = {WORKERS[0]: {"cpu": {"cores": 4}}, WORKERS[1]: {"disks": [{"size": 40}]}}
     steps = tuple(

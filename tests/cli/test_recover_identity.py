@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.cli.commands.recover import running_cluster
-from talos_stacks.cli.deployed.running_configs import RunningConfig
+from talos_stacks.cli.commands.recover import rebuild
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
+from talos_stacks.engine.cluster.running_configs import RunningConfig
 
 CONFIG = "version: v1alpha1\nmachine: {{type: worker, network: {{hostname: {}}}}}\ncluster: {{clusterName: {}}}\n"
 
@@ -19,8 +19,8 @@ CONFIG = "version: v1alpha1\nmachine: {{type: worker, network: {{hostname: {}}}}
 def test_any_wrong_machine_stops_the_rebuild(monkeypatch, hostname, cluster, reason):
     nodes = [SimpleNamespace(name=name, address="192.0.2.1", retire=False) for name in "ab"]
     texts = [CONFIG.format("a", "prod"), CONFIG.format(hostname, cluster)]
-    monkeypatch.setattr(running_cluster, "fetch_configs", lambda *_: list(map(RunningConfig, nodes, texts)))
+    monkeypatch.setattr(rebuild, "fetch_configs", lambda *_: list(map(RunningConfig, nodes, texts)))
     topology = SimpleNamespace(controlplanes=(), workers=nodes, retiring=())
     roster = Roster({name: (MachineIdentity("prod", name, "worker"),) for name in "ab"})
     with pytest.raises(CliError, match=reason):
-        running_cluster.read_secrets(topology, roster, None)
+        rebuild.read_secrets(topology, roster, None)

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
@@ -33,7 +33,7 @@ def state(bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> DeployedState:
     def read(stack: StackFile) -> DeployedState:
         return stack_state
 
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", read)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", read)
     return stack_state
 
 

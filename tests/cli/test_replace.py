@@ -11,10 +11,10 @@ from unittest.mock import patch
 
 import pytest
 
-from talos_stacks.cli.deployed.replacements import urns_to_replace
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine.launcher import Result
+from talos_stacks.engine.replacements import urns_to_replace
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.state.report import start_report

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from talos_stacks.cli.deployed import state
-from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
-from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.main import main
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
+from talos_stacks.engine import stack_state as state
+from talos_stacks.engine.cluster.context import accepted_credentials, load_topology
+from talos_stacks.engine.cluster.running_configs import RunningConfig
+from talos_stacks.engine.stack_file import read
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
@@ -102,7 +102,7 @@ def test_credentials_that_nodes_accept_are_used_during_rotation(
         is_accepted = any(is_issued_by(credentials.crt, pairs[int(number)]) for number in accepted)
         return tuple(RunningConfig(node, error="" if is_accepted else "closed the connection") for node in nodes)
 
-    monkeypatch.setattr("talos_stacks.cli.deployed.running_configs.fetch_configs", ask)
+    monkeypatch.setattr("talos_stacks.engine.cluster.running_configs.fetch_configs", ask)
     stack = read("lab", checkout)
     stack_state = state.read(stack)
     assert stack_state.rotating == ("talos",)
@@ -175,7 +175,7 @@ def test_counter_stays_incremented_only_if_the_rotation_began(
         file.write_text(before)
         monkeypatch.setenv("TALOS_STACKS_COPIES", str(file.parent))
     after = before.replace("{ generate: true }", "{ generate: true, rotations: { talos: 1 } }")
-    monkeypatch.setattr("talos_stacks.cli.deployed.backend.set_value", lambda *_: file.write_text(after))
+    monkeypatch.setattr("talos_stacks.engine.backend.set_value", lambda *_: file.write_text(after))
     monkeypatch.setattr("sys.stdin", Keyboard("y\n" if is_confirmed else "n\n"))
     updates.results.append(UpdateResult(1, "a node is down"))
     code, out, _ = run("rotate-ca", "talos")

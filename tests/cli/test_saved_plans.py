@@ -7,9 +7,9 @@ import pytest
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES, UNREACHABLE_VMS
-from talos_stacks.engine.migrations import migrate
 from talos_stacks.engine.stack import PulumiError, PulumiStack
 from talos_stacks.engine.update_preview import preview_update
+from talos_stacks.engine.updates import migrate
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
 from tests.reports import fake_report

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos.tls import demands_certificate
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.stack import PulumiStack
 from tests.cli.machines import Commands
 from tests.cli.updates import fake_updates

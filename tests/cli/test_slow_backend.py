@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.deployed import backend
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend
 
 
 def test_timeout_names_the_command_and_the_fix(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,8 +8,8 @@ import pytest
 from talos_stacks import run_with_mocks
 from talos_stacks.cli.commands.raise_contract.other_stacks import other_stacks
 from talos_stacks.cli.commands.take.guard import render_stacks
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig.layers import find_orphaned_patches
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.topology import load

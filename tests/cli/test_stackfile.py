@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.tools import PULUMI, ensure_tool
 from talos_stacks.findings import NOTHING, Finding, parse_path
 from talos_stacks.topology.stackfile import StackFileError

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from talos_stacks.cli.deployed import state
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state as state
+from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.tools import PULUMI, cache_folder
 from talos_stacks.machinery import client_certificate, generate_secrets
 from tests.cli.states import exported

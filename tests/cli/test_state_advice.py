@@ -9,11 +9,11 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.commands.recover import rebuild
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed.backend import pulumi_stack
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend
+from talos_stacks.engine.backend import pulumi_stack
+from talos_stacks.engine.stack_file import read
 from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 from tests.advice.following import own_command

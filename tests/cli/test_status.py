@@ -14,9 +14,9 @@ import pytest_asyncio
 
 from talos_stacks.cli.commands.status import evaluate
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
-from talos_stacks.cli.deployed import state
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state as state
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.machinery.releases.compatibility import CommunitySupport
@@ -56,9 +56,9 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
     runner.patch_state(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
     stack_state = with_configs(state.read(None), applied)
-    monkeypatch.setattr("talos_stacks.cli.deployed.backend.decrypted_resources", lambda _: ())
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.from_resources", lambda *_: stack_state)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)
+    monkeypatch.setattr("talos_stacks.engine.backend.decrypted_resources", lambda _: ())
+    monkeypatch.setattr("talos_stacks.engine.stack_state.from_resources", lambda *_: stack_state)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: stack_state)
     monkeypatch.setattr(
         "talos_stacks.cli.configs.rendered_configs.PreparedStack.final", lambda _, node: applied[node.name]
     )

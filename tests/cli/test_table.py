@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.cli.output import terminal
+from talos_stacks.core.console import terminal
 
 ROWS = [{"name": "cp-1", "role": "controlplane", "version": "v1.14.9", "stage": "running"}]
 

@@ -2,7 +2,7 @@ import io
 
 import pytest
 
-from talos_stacks.cli.output.terminal import (
+from talos_stacks.core.console.terminal import (
     colorize,
     print_json,
     print_markup,

@@ -10,18 +10,17 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.deployed.history import History
-from talos_stacks.cli.deployed.pulumi import PULUMI_WRAPPER, prepare_update
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
-from talos_stacks.core.errors import CliError
+from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.backend import History
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.processes import current_user
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.updates import PULUMI_WRAPPER, prepare_update
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.state import SIGNATURE_KEY, StateIndex
 from talos_stacks.state.erasures import erasure_key

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.cli.commands.up import order_gate, time_limit
-from talos_stacks.cli.commands.up.readiness import Readiness
+from talos_stacks.cli.commands.up import options, order_gate
+from talos_stacks.cli.commands.up.order_gate import Readiness
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.engine_output import EngineOutput
 from talos_stacks.cli.output.progress.rows import Row
@@ -28,7 +28,7 @@ def updates(checkout, fake_pulumi, monkeypatch):
     updates = fake_updates(monkeypatch)
     slept = []
     clock = SimpleNamespace(time=lambda: 3600 * len(updates.options) + sum(slept), sleep=slept.append)
-    for module in (deadline, time_limit, order_gate):
+    for module in (deadline, options, order_gate):
         monkeypatch.setattr(module, "time", clock)
     monkeypatch.setattr(order_gate, "read_each", lambda names, *_, **__: dict.fromkeys(names, Readiness()))
     return updates

@@ -8,9 +8,9 @@ import pytest
 
 from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.commands.recover import vms
-from talos_stacks.cli.deployed import backend
 from talos_stacks.clients.proxmox import NO_ROUTE, ProxmoxError
 from talos_stacks.core import tokens
+from talos_stacks.engine import backend
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import StateIndex

@@ -20,9 +20,9 @@ from talos_stacks.cli.deployed import each_stack
 from talos_stacks.cli.output.html_report import Page
 from talos_stacks.cli.output.html_report import html as html_report
 from talos_stacks.cli.output.progress.engine_output import message_of
-from talos_stacks.cli.output.terminal import print_json, print_unmasked
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.core.console import entrypoint
+from talos_stacks.core.console.terminal import print_json, print_unmasked
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.secrets.masking import (

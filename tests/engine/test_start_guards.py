@@ -6,14 +6,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.deployed import pulumi
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import command, stack
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import CliError, PulumiError
+from talos_stacks.engine import command, stack, updates
 from talos_stacks.engine.flags import is_preview
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_file import StackFile
 
 STACK = PulumiStack(Path("pulumi"), "mine")
 
@@ -22,7 +20,7 @@ STACK = PulumiStack(Path("pulumi"), "mine")
 def started(monkeypatch):
     result = Mock()
     monkeypatch.setattr(stack, "run_pulumi", result)
-    monkeypatch.setattr(pulumi, "pulumi_executable", lambda: STACK.executable)
+    monkeypatch.setattr(updates, "pulumi_executable", lambda: STACK.executable)
     return result
 
 
@@ -51,7 +49,7 @@ def test_logflow_is_rejected_in_every_spelling_and_on_every_path(flags, value, s
     with pytest.raises(PulumiError, match="private keys in plaintext"):
         STACK.run("preview", *flags)
     with pytest.raises(CliError, match="private keys in plaintext"):
-        pulumi.run(StackFile("mine", Path("Pulumi.mine.yaml"), {}), "destroy", *flags)
+        updates.run(StackFile("mine", Path("Pulumi.mine.yaml"), {}), "destroy", *flags)
     started.assert_not_called()
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED
+from talos_stacks.cli.commands.up.options import TIME_LIMIT_REACHED
 from tests.checkout import ROOT
 from tests.cli.actions import APPLYING, PLANNING, Actions, serve
 from tests.cli.hosts import Api

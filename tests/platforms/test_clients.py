@@ -12,7 +12,7 @@ from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.core import tokens
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose

@@ -12,9 +12,9 @@ from talos_stacks import topology
 from talos_stacks.cli.commands import cost
 from talos_stacks.cli.commands.import_ import tofu
 from talos_stacks.cli.commands.new.questions import _BY_PLATFORM
-from talos_stacks.cli.deployed.plugins import PACKAGES
 from talos_stacks.core import tokens
 from talos_stacks.engine import credential_copies
+from talos_stacks.engine.tools.plugins import PLUGIN_PACKAGES
 from talos_stacks.simulator.image_factory import images
 from talos_stacks.simulator.machine import hardware
 from talos_stacks.state import StateResource
@@ -99,7 +99,7 @@ def platforms_with_provider(kind):
         "dependencies in pyproject.toml": f'"{distribution}==' in text("pyproject.toml"),
         "requirements.txt (make lock)": re.search(f"^{distribution}==", text("requirements.txt"), re.M),
         "the SDK's contract in importlinter.toml": has_sdk_contract(kind),
-        "PLUGINS in talos_stacks/engine/tools/plugins.py": PACKAGES.get(package) == distribution,
+        "PLUGINS in talos_stacks/engine/tools/plugins.py": PLUGIN_PACKAGES.get(package) == distribution,
         "tools/release/Dockerfile": f"plugin {package} {distribution} " in text("tools/release/Dockerfile"),
         "KINDS, SECRETS and _PROVIDERS in tests/components/platforms/sites.py": (
             kind.kind in sites.KINDS and kind.kind in sites._PROVIDERS and set(kind.secrets) <= set(sites.SECRETS)

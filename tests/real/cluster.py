@@ -6,7 +6,6 @@ from typing import TypeVar
 
 import httpx
 
-from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.nodes import Node, nodes
@@ -14,6 +13,7 @@ from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos import address_map as ways
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.ports import KUBERNETES_API_PORT
+from talos_stacks.engine.cluster.running_configs import read_talosconfig
 from talos_stacks.topology import load
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.project import Project

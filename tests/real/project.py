@@ -15,8 +15,7 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.cli.deployed import plugins
-from talos_stacks.engine.tools import PULUMI, ensure_tool
+from talos_stacks.engine.tools import PULUMI, ensure_tool, plugins
 from talos_stacks.engine.tools.shims import write_language_host, write_script
 from talos_stacks.project import PROJECT
 from talos_stacks.project.environment import link_environment
@@ -73,12 +72,12 @@ class Project:
     def errors(self) -> Iterator[str]:
         """Report why the run cannot start. The work folder of other machines may hold the only keys to a cluster."""
         settings = self._settings
-        if not settings.fake_plugin and not plugins.find():
+        if not settings.fake_plugin and not plugins.find_plugin():
             yield (
                 "REAL_PLUGIN: the Talos provider plugin is not installed; install it"
                 " (docs/how-to/install.md#provider-plugins), or set REAL_PLUGIN=fake"
             )
-        if settings.is_on_proxmox and not plugins.find("proxmoxve"):
+        if settings.is_on_proxmox and not plugins.find_plugin("proxmoxve"):
             yield (
                 "REAL_PROXMOX_URL: the Proxmox VE provider plugin is not installed; install it"
                 " (docs/reference/installation.md#provider-plugins)"
@@ -92,9 +91,11 @@ class Project:
             yield f"REAL_FOLDER: {self.folder} is not the work folder of an earlier run; name a new or empty folder"
 
     def describe_plugins(self) -> str:
-        talos = "the lab's fake" if self._settings.fake_plugin else plugins.find()
+        talos = "the lab's fake" if self._settings.fake_plugin else plugins.find_plugin()
         host = shutil.which("pulumi-language-python") or "the built-in fake"
-        proxmox = f"Proxmox VE provider plugin: {plugins.find('proxmoxve')}; " if self._settings.is_on_proxmox else ""
+        proxmox = (
+            f"Proxmox VE provider plugin: {plugins.find_plugin('proxmoxve')}; " if self._settings.is_on_proxmox else ""
+        )
         return f"Talos provider plugin: {talos}; {proxmox}language host: {host}"
 
     async def create(self) -> None:
@@ -116,10 +117,10 @@ class Project:
     def install_plugins(self) -> None:
         """Put the chosen plugins first on PATH. The run has its own Pulumi home, which has no plugins."""
         fake = [sys.executable, "-P", "-m", "talos_stacks.simulator.fake_providers", "talos"]
-        command = fake if self._settings.fake_plugin else [str(plugins.find())]
+        command = fake if self._settings.fake_plugin else [str(plugins.find_plugin())]
         write_script(self.folder / "bin" / "pulumi-resource-talos", command)
         if self._settings.is_on_proxmox:
-            write_script(self.folder / "bin" / "pulumi-resource-proxmoxve", [str(plugins.find("proxmoxve"))])
+            write_script(self.folder / "bin" / "pulumi-resource-proxmoxve", [str(plugins.find_plugin("proxmoxve"))])
 
     async def store_proxmox_token(self) -> None:
         """Make the token a secret of the stack. It goes through standard input, so no command line or log has it."""

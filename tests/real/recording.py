@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.errors import ignore_lost_connection
+from talos_stacks.engine.cluster.running_configs import read_talosconfig
 from talos_stacks.machineconfig import installer, make_plan
 from talos_stacks.machinery.releases.versions import read_version
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs

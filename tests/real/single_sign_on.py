@@ -3,8 +3,8 @@
 import json
 from collections.abc import Awaitable, Callable
 
-from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Client, Code, TalosError
+from talos_stacks.engine.cluster.running_configs import read_talosconfig
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.machinery.pki import CLIENT_AUTH

@@ -8,10 +8,10 @@ from ipaddress import ip_network
 
 import yaml
 
-from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
+from talos_stacks.engine.cluster.running_configs import read_talosconfig
 from tests.real.availability import describe_outages, probing
 from tests.real.disks import failed_volume, wrong_install_disk
 from tests.real.expectations import StepError, eventually, expect, expect_equal

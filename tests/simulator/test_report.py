@@ -122,7 +122,7 @@ def test_failure_ends_with_cause_and_next_step(tmp_path: Path) -> None:
 
 
 def test_color_terminal_gets_a_bold_table_header(summary, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.output.terminal.supports_color", lambda _: True)
+    monkeypatch.setattr("talos_stacks.core.console.terminal.supports_color", lambda _: True)
     text = summary()
     assert "\x1b[1mNAME" in text and "?[" not in text
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.stack_file import read
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.migration.validation import validate_stack
 from talos_stacks.topology import load

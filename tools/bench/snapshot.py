@@ -16,8 +16,8 @@ from pathlib import Path
 
 import yaml
 
-from talos_stacks.cli.deployed import running_configs as running
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster import running_configs as running
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.create import take_snapshot

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.cli.commands.draw import render_sections
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.stack_file import read
 from talos_stacks.topology.stackfile import names
 from tools import ROOT
 

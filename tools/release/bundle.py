@@ -11,8 +11,8 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from talos_stacks.cli.deployed.plugins import PACKAGES, find, package_version
 from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.engine.tools.plugins import PLUGIN_PACKAGES, find_plugin, package_version
 from talos_stacks.engine.tools.shims import find_language_host
 from talos_stacks.engine.tools.sources import RECEIPT
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, VERSITYGW
@@ -33,9 +33,9 @@ def populate(root: Path, wheels: Path) -> Iterator[str]:
     if host := find_language_host(find_tool(PULUMI)):
         for program in host.resolve().parent.glob("pulumi-language-python*"):
             _copy(program, root / "programs" / program.name)
-    for name in PACKAGES:
+    for name in PLUGIN_PACKAGES:
         version = package_version(name)
-        if program := find(name):
+        if program := find_plugin(name):
             _copy(program, root / "plugins" / f"resource-{name}-v{version}" / f"pulumi-resource-{name}")
             if program.with_name(RECEIPT).exists():  # or talos-stacks would try to download a verified copy
                 shutil.copy(program.with_name(RECEIPT), root / "plugins" / f"resource-{name}-v{version}")

@@ -12,12 +12,13 @@ from pathlib import Path
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, node_option, output_option, stack_option
-from talos_stacks.cli.deployed import audit, state
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.node_ports import note_closed_ports
+from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.cli.output.terminal import print_progress, print_unmasked
+from talos_stacks.core.console.terminal import print_progress, print_unmasked
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.cluster.node_ports import note_closed_ports
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.clients import ROLES, ClientIdentity, issue_identity
 from talos_stacks.project.git_ignore import keep_out_of_git
@@ -104,18 +105,18 @@ def run(options: AccessOptions) -> int:
     if options.out != STDOUT:
         _check_target(Path(options.out), force=options.force)
         keep_out_of_git(Path(options.out))
-    stack_state = state.read(stack)
-    if "talos" in stack_state.rotating:
+    deployed = stack_state.read(stack)
+    if "talos" in deployed.rotating:
         raise CliError(
             f"{stack.name}: the Talos CA is being rotated; finish that first with"
             f" `talos-stacks up --stack {stack.name}`"
         )
-    if stack_state.with_import_of(topology).is_import_unfinished and not stack_state.nodes:
+    if deployed.with_import_of(topology).is_import_unfinished and not deployed.nodes:
         raise CliError(
             f"{stack.name} has imported its secrets but has no node yet, so a talosconfig could only reach another"
             f" stack's machines; run `talos-stacks up --stack {stack.name}` first"
         )
-    ca = stack_state.bundle.os
+    ca = deployed.bundle.os
     try:
         issued = issue_identity(ca, options.role, options.lifetime)
     except ValueError as error:
@@ -123,8 +124,8 @@ def run(options: AccessOptions) -> int:
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
     entry = _audit_entry(options, stack.name, topology, issued, account)
     audit_log = audit.append_entry(entry)
-    endpoints = stack_state.deployed_addresses(topology, talosctl_endpoints(topology))
-    text = talosconfig(context, ca.crt, issued.pair, endpoints, stack_state.deployed_addresses(topology, nodes))
+    endpoints = deployed.deployed_addresses(topology, talosctl_endpoints(topology))
+    text = talosconfig(context, ca.crt, issued.pair, endpoints, deployed.deployed_addresses(topology, nodes))
     if options.out != STDOUT:
         _write(text, Path(options.out), force=options.force)
     if options.output == "json":

@@ -12,7 +12,6 @@ import click
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stack_names
-from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
 from talos_stacks.cli.project.checks import (
     check_config_size,
     cross_stack_warnings,
@@ -26,8 +25,9 @@ from talos_stacks.cli.project.checks import (
 )
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
 from talos_stacks.cli.project.stack_order import check_stack_order
-from talos_stacks.cli.project.stackfile import IN_PROGRAM, StackFile, read
 from talos_stacks.core.console.hints import address_hints_to
+from talos_stacks.core.console.terminal import colorize, print_json, print_result, warn
+from talos_stacks.engine.stack_file import IN_PROGRAM, StackFile, read
 from talos_stacks.findings import Finding, Location, format_path, join_names, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS

@@ -12,31 +12,34 @@ import click
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed import backend, pulumi, state
-from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
-from talos_stacks.cli.deployed.foundation import describe_destroyed_foundation, require_unused_foundation
-from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
-from talos_stacks.cli.deployed.leftovers import describe_leftovers
-from talos_stacks.cli.deployed.node_ports import reaching_nodes
-from talos_stacks.cli.deployed.offline_hosts import give_up, revoke_unused_consent
 from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
 from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.plan_text import describe_kind
-from talos_stacks.cli.output.terminal import colorize, print_progress, print_result, printable
 from talos_stacks.cli.project.checks import conflicts_with_other_stacks
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.console.terminal import colorize, print_progress, print_result, printable
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.core.progress import WARNING_PREFIX
+from talos_stacks.engine import backend, stack_state, updates
+from talos_stacks.engine.cluster.context import load_topology, run_async
+from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.destroy import checks
+from talos_stacks.engine.destroy.leftovers import (
+    describe_destroyed_foundation,
+    describe_leftovers,
+    require_unused_foundation,
+)
 from talos_stacks.engine.destroy.resets import require_resets
 from talos_stacks.engine.destroy.snapshot import DestroySnapshot
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.pending_operations import confirm_recovery, pending_operations
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.updates import give_up, revoke_unused_consent
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.project import StackRef
@@ -125,8 +128,8 @@ def _destroy(stack: StackFile, options: Options, *, may_be_unchecked: bool, verb
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)
     resets.record(target, _warn)
-    if protected := state.protected_urns(resources):
-        pulumi.run(stack, "state", "unprotect", "--yes", *protected)
+    if protected := stack_state.protected_urns(resources):
+        updates.run(stack, "state", "unprotect", "--yes", *protected)
     environment = {
         DESTROY: stack.name,
         DEPLOYED_ROSTER: checks.expected_machines(resources, deployed).text,
@@ -153,7 +156,7 @@ def _run_pulumi(
 
     def destroy(title: str, *selection: str) -> None:
         runner = partial(progress.run, f"==> {title} {stack.name}")
-        pulumi.run(stack, "destroy", *selection, _WITHOUT_PROGRAM, environment=environment, runner=runner)
+        updates.run(stack, "destroy", *selection, _WITHOUT_PROGRAM, environment=environment, runner=runner)
 
     if first_targets:
         destroy("removing the nodes of", *(f"--target={urn}" for urn in first_targets), "--target-dependents")
@@ -178,7 +181,7 @@ def _recover_abandoned_run(stack: StackFile, options: Options) -> None:
     recover_dead_update(target, yes=True)
     deleted = [StateResource.of(item["resource"]) for item in operations if item["type"] == "deleting"]
     if targets := [f"--target={item.urn}" for item in deleted if item.type in tokens.MACHINES]:
-        pulumi.run(stack, "refresh", *targets, *_UNATTENDED)
+        updates.run(stack, "refresh", *targets, *_UNATTENDED)
 
 
 def _first_targets(topology: Topology | None, resources: StateIndex) -> list[str]:
@@ -189,7 +192,7 @@ def _first_targets(topology: Topology | None, resources: StateIndex) -> list[str
     """
     if topology is None or topology.platform.kind != "openstack" or not topology.platform.port_forward_mode:
         return []
-    unprotected = state.protected_urns(resources)
+    unprotected = stack_state.protected_urns(resources)
     if any(item.is_protected and item.urn not in unprotected for item in resources):
         return []  # The nodes may have to stay for that resource, and Pulumi rejects --exclude-protected with --target.
     return [item.urn for item in resources.recorded(tokens.MEMBERSHIP).values()]

@@ -28,15 +28,16 @@ from talos_stacks.cli.decorators import (
     stack_option,
     talosconfig_option,
 )
-from talos_stacks.cli.deployed import running_configs, state
-from talos_stacks.cli.deployed.cluster_context import accepted_credentials
-from talos_stacks.cli.deployed.node_ports import reaching_nodes
-from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.options import Options, deployed_stack, resolve_project
-from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.console.hints import address_hints
+from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.cluster.context import accepted_credentials
+from talos_stacks.engine.cluster.node_ports import reaching_nodes
+from talos_stacks.engine.cluster.running_configs import RunningConfig
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -187,30 +188,30 @@ def _compare_stacks(old: PreparedStack | None, new: PreparedStack | None) -> Ite
 
 def _compare_nodes(options: DiffOptions) -> Comparison:
     stack = deployed_stack(options)
-    stack_state = None if options.talosconfig else state.read(stack)
-    prepared = prepare(stack, state=stack_state)
+    deployed = None if options.talosconfig else stack_state.read(stack)
+    prepared = prepare(stack, state=deployed)
     use_routes(prepared.plan.topology)
     nodes = prepared.nodes(options.node)
     options.cleanup.enter_context(reaching_nodes(stack, prepared.plan.topology))
     credentials = (
         running_configs.read_talosconfig(options.talosconfig)
-        if stack_state is None
-        else accepted_credentials(nodes, stack_state)
+        if deployed is None
+        else accepted_credentials(nodes, deployed)
     )
-    if stack_state is None:
+    if deployed is None:
         warn("secrets are not compared: with --talosconfig, the Pulumi state is not read")
     answers = running_configs.fetch_configs(nodes, credentials)
     diffs: list[NodeDifference] = []
     for answer in answers:
         if not answer.error:
-            diffs.append(_compare_node(prepared, answer.node, answer.text, secrets=stack_state is not None))
-    return diffs, [], [_describe_error(answer, stack, stack_state) for answer in answers if answer.error]
+            diffs.append(_compare_node(prepared, answer.node, answer.text, secrets=deployed is not None))
+    return diffs, [], [_describe_error(answer, stack, deployed) for answer in answers if answer.error]
 
 
-def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: DeployedState | None) -> str:
+def _describe_error(answer: RunningConfig, stack: StackFile, deployed: DeployedState | None) -> str:
     name, error = answer.node.name, answer.error
-    if answer.in_maintenance and stack_state:
-        was_configured = name in stack_state.nodes
+    if answer.in_maintenance and deployed:
+        was_configured = name in deployed.nodes
         fix = (
             reconfigure_hint(name, stack=stack.name)
             if was_configured

@@ -8,9 +8,9 @@ import click
 from talos_stacks.cli.decorators import command, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stacks
 from talos_stacks.cli.output.diagram import Diagram, build_diagram
-from talos_stacks.cli.output.terminal import print_json, print_result, print_verbatim
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.terminal import print_json, print_result, print_verbatim
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.topology import TopologyError, load
 
 DOCUMENT = Path("docs", "topologies.md")

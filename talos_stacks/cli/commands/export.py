@@ -10,12 +10,12 @@ from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
-from talos_stacks.cli.deployed import state
 from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_all
+from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.machineconfig.diff import compare
@@ -60,16 +60,16 @@ _EPILOG = """examples:
 def run(options: Options, out: Path, force: bool) -> int:
     """Read the state, and write all of the files or none."""
     stack = deployed_stack(options)
-    stack_state = state.read(stack)
-    if stack_state.rotating:
+    deployed = stack_state.read(stack)
+    if deployed.rotating:
         raise CliError(
-            f"nothing was written: a rotation of {stack.name} is not complete ({', '.join(stack_state.rotating)}), so"
+            f"nothing was written: a rotation of {stack.name} is not complete ({', '.join(deployed.rotating)}), so"
             f" nodes may reject the new secrets; finish it first with `talos-stacks up --stack {stack.name}`"
         )
-    prepared = prepare(stack, stack_state)
-    configs = _applied_configs(stack_state)
-    pending = list(_pending_changes(prepared, stack_state, configs))
-    files = {README: _readme(prepared, stack_state, pending), **dict(_files(prepared, stack_state, configs))}
+    prepared = prepare(stack, deployed)
+    configs = _applied_configs(deployed)
+    pending = list(_pending_changes(prepared, deployed, configs))
+    files = {README: _readme(prepared, deployed, pending), **dict(_files(prepared, deployed, configs))}
     write_all(files, out, force=force, private=files)
     print_result(f"wrote {plural(len(files), 'file')} to {out}; {out / README} explains how to use them")
     for change in pending:
@@ -82,16 +82,16 @@ def run(options: Options, out: Path, force: bool) -> int:
     return 0
 
 
-def _applied_configs(stack_state: DeployedState) -> dict[str, str]:
+def _applied_configs(deployed: DeployedState) -> dict[str, str]:
     """Return each deployed node's config. A Kubernetes upgrade sets its images before the configs are applied."""
     return {
-        name: with_kubernetes_images(text, stack_state.kubernetes_images_of(name))
-        for name, text in stack_state.configurations.items()
+        name: with_kubernetes_images(text, deployed.kubernetes_images_of(name))
+        for name, text in deployed.configurations.items()
         if text
     }
 
 
-def _pending_changes(prepared: PreparedStack, stack_state: DeployedState, configs: Mapping[str, str]) -> Iterator[str]:
+def _pending_changes(prepared: PreparedStack, deployed: DeployedState, configs: Mapping[str, str]) -> Iterator[str]:
     """Yield each difference between the project's files and what is deployed. No line has a secret."""
     nodes = {node.name: node for node in prepared.plan.topology.nodes}
     for name in sorted(configs.keys() - nodes.keys()):
@@ -100,21 +100,19 @@ def _pending_changes(prepared: PreparedStack, stack_state: DeployedState, config
         if name not in configs:
             yield f"{name} has no applied config yet; machines/{name}.yaml is the one that it would get"
             continue
-        if stack_state.addresses[name] != str(node.address):
-            yield f"{name} is at {stack_state.addresses[name]}, but {prepared.file.path.name} has {node.address}"
+        if deployed.addresses[name] != str(node.address):
+            yield f"{name} is at {deployed.addresses[name]}, but {prepared.file.path.name} has {node.address}"
         applied, rendered = running_and_rendered(prepared, node, configs[name])
         if applied.documents != rendered.documents:
             paths = [str(change.location) for change in compare(applied.redacted, rendered.redacted)]
             yield f"the files change the machine config of {name}: {', '.join(paths) or 'a secret'}"
 
 
-def _files(
-    prepared: PreparedStack, stack_state: DeployedState, configs: Mapping[str, str]
-) -> Iterator[tuple[str, str]]:
-    topology, ca = prepared.plan.topology, stack_state.bundle.os
-    yield "secrets.yaml", write_secrets_yaml(stack_state.bundle)
-    endpoints = stack_state.deployed_addresses(topology, talosctl_endpoints(topology, permanent=True))
-    addresses = stack_state.deployed_addresses(topology, topology.talosconfig_nodes)
+def _files(prepared: PreparedStack, deployed: DeployedState, configs: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    topology, ca = prepared.plan.topology, deployed.bundle.os
+    yield "secrets.yaml", write_secrets_yaml(deployed.bundle)
+    endpoints = deployed.deployed_addresses(topology, talosctl_endpoints(topology, permanent=True))
+    addresses = deployed.deployed_addresses(topology, topology.talosconfig_nodes)
     yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), endpoints, addresses)
     if secrets := prepared.kubernetes_secrets():
         yield SECRETS_FILE, format_secrets(secrets)
@@ -129,14 +127,14 @@ def _files(
             yield f"patches/{node.name}/{name}", patch.text
 
 
-def _readme(prepared: PreparedStack, stack_state: DeployedState, pending: Sequence[str]) -> str:
+def _readme(prepared: PreparedStack, deployed: DeployedState, pending: Sequence[str]) -> str:
     """Return a README with the day-2 commands, filled in for this cluster."""
     topology = prepared.plan.topology
     node, versions = topology.controlplanes[0], topology.versions
-    (address,) = stack_state.deployed_addresses(topology, [node.address])
+    (address,) = deployed.deployed_addresses(topology, [node.address])
     apply_commands = "\n".join(
         f"talosctl apply-config --nodes {deployed} --file machines/{name}.yaml"
-        for name, deployed in stack_state.addresses.items()
+        for name, deployed in deployed.addresses.items()
     )
     pending_help = ""
     if pending:

@@ -7,15 +7,15 @@ from functools import partial
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
-from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.plan_text import format_batches
-from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.backend import pulumi_executable
+from talos_stacks.engine.cluster.context import ClusterContext, run_async
+from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines
+from talos_stacks.engine.labs import resume_command
 from talos_stacks.findings import did_you_mean, plural
 from talos_stacks.lifecycle.rollout.cni_switch import CniSwitch
 from talos_stacks.lifecycle.rollout.order import RolloutOrder

@@ -26,11 +26,11 @@ from talos_stacks.cli.configs.render_folders import (
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stacks
-from talos_stacks.cli.output.terminal import print_json, print_result, warn
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.console.terminal import print_json, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import once_per_object
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
@@ -155,13 +155,13 @@ def _run_fork_task() -> dict[str, str]:
 
 
 def _prepare_with_secrets(stack: StackFile) -> PreparedStack:
-    from talos_stacks.cli.deployed import state
+    from talos_stacks.engine import stack_state
 
     prepared = prepare(stack)
     try:
-        deployed = state.read(stack)
-    except state.NotDeployedError:
-        imported = state.read_imported_secrets(stack, prepared.plan.topology)
+        deployed = stack_state.read(stack)
+    except stack_state.NotDeployedError:
+        imported = stack_state.read_imported_secrets(stack, prepared.plan.topology)
         if imported is None:
             raise
         deployed = imported

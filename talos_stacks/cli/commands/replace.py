@@ -6,17 +6,17 @@ from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed import backend, pulumi
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
-from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.program_topology import with_program_topology
-from talos_stacks.cli.deployed.replacements import ReplacementMarker, urns_to_replace
 from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import WITHOUT_ETCD
+from talos_stacks.engine import backend, updates
+from talos_stacks.engine.labs import resume_command
+from talos_stacks.engine.replacements import ReplacementMarker, urns_to_replace
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_state import with_program_topology
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster
@@ -60,7 +60,7 @@ def run(options: Options, node: str, power_cycle: bool, again: bool) -> int:
     began = None if again else unfinished_since
     urns = urns_to_replace(state, node, began)
     if urns:
-        pulumi.migrate_state(stack)
+        updates.migrate_state(stack)
     elif node in state.replacement_urns():
         print_result(f"==> resuming the replacement of {node}; its new machine is kept, unless you add --again")
     flags = ["--message", marker.message, *(word for urn in urns for word in ("--replace", urn))]
@@ -83,7 +83,7 @@ def _require_in_state(stack: StackFile, state: StateIndex, node: str) -> None:
 
 def _before_bootstrap(stack: StackFile, deployed: DeployedState) -> dict[str, str]:
     """Return the environment that keeps the removal from waiting for the etcd of a VM that never booted."""
-    from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
+    from talos_stacks.engine.cluster.context import load_topology  # these are slow to import, and rarely needed
     from talos_stacks.state.blank_machines import blank_machines
 
     topology = load_topology(with_program_topology(stack))

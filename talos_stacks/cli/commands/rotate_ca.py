@@ -9,15 +9,15 @@ from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed import state
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.labs import pulumi_config_file, resume_command
 from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.editing import set_cluster_value
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core import tokens
+from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.labs import pulumi_config_file, resume_command
+from talos_stacks.engine.stack_file import read
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster
@@ -56,7 +56,7 @@ def rotate(options: Options, kind: str) -> int:
     deployed = open_stack(stack, yes=options.yes, may_create=False)
     if stack.has_own_program and lacks_cluster(deployed) and deployed.recorded(tokens.CONFIGURATION_APPLY):
         raise CliError(f"the program of {stack.name} has no Cluster, so no update rotates its secrets; use talosctl")
-    completed = state.completed_rotations(stack)
+    completed = stack_state.completed_rotations(stack)
     pending = PendingChanges(topology, DeployedState(completed_rotations=completed))
     # If the update stops after the rotation itself, this command would begin another one.
     command = resume_command(stack, options.project, ["up"])

@@ -8,7 +8,7 @@ import click
 
 from talos_stacks.cli.decorators import command
 from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.cli.output.terminal import print_result, print_verbatim
+from talos_stacks.core.console.terminal import print_result, print_verbatim
 from talos_stacks.topology.schema import stack_schema
 
 FILE = Path("docs", "stack.schema.json")

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.masking import add_secrets
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import FindingsError, Path, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError
 from talos_stacks.machineconfig.final_config import (

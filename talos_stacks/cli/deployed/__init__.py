@@ -1,1 +1,1 @@
-"""Reach a deployed stack: its Pulumi backend, its state and its running nodes."""
+"""What the commands for deployed stacks share: an update's progress, several stacks at once, BMCs and the audit log."""

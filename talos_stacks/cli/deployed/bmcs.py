@@ -4,11 +4,11 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
+from talos_stacks.engine import backend
+from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
 from talos_stacks.findings import did_you_mean
 
 
@@ -31,7 +31,7 @@ def power_cycle_environment(stack: StackFile, names: Sequence[str]) -> dict[str,
     """Return the variable that confirms these nodes. Raises CliError for each name that is not a node with a BMC."""
     if not names:
         return {}
-    from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
+    from talos_stacks.engine.cluster.context import load_topology  # these are slow to import, and rarely needed
     from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE
     from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 

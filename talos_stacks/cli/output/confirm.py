@@ -3,8 +3,8 @@
 import sys
 
 from talos_stacks.cli.options import Options
-from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.console.terminal import print_progress, print_question
 from talos_stacks.core.errors import CliError
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from itertools import groupby
 
-from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.core.console.terminal import colorize
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.state.erasures import Descriptions, describe_erasures
 

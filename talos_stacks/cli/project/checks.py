@@ -10,10 +10,10 @@ from itertools import combinations
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core import limits
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.passphrase import empty_passphrase, given_passphrase
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import NOTHING, Finding, Location, nearest, secret_placeholder
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks.waivers import is_waived

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import replace_file
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
+from talos_stacks.engine import backend
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import Path, parse_path
 from talos_stacks.project.shared_files import read_shared_file
 from talos_stacks.topology.stackfile import settings_files

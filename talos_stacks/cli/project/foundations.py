@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.scaleway.foundation import (

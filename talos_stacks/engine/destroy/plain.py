@@ -12,13 +12,12 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from dataclasses import dataclass, field
 from functools import partial
 
-from talos_stacks.core.errors import OperationError
+from talos_stacks.core.errors import OperationError, PulumiError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.destroy.resets import require_resets
 from talos_stacks.engine.destroy.snapshot import DestroySnapshot
 from talos_stacks.engine.engine import Engine
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.invocation import is_enabled, is_partial_update
 from talos_stacks.engine.ports import port_forwards
 from talos_stacks.engine.ports.port_keeper import PortKeeper

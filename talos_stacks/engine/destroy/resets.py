@@ -11,10 +11,10 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, RESET_CONTROL_PLANE
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.engine import Engine
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.stack import PulumiStack, combined_output
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label

@@ -8,8 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import MANAGED_PORT_FORWARDS, OPEN_PORTS, stacks_with_open_ports
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.invocation import Invocation
 from talos_stacks.engine.launcher import Launch, Runner
 from talos_stacks.engine.lock_holders import ForeignLockError

@@ -19,8 +19,8 @@ from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.ports import TALOS_API_PORT, PortForward
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.ports import port_leases
 from talos_stacks.engine.ports.port_leases import Lease, LeaseKind, Leases, find_leases
 from talos_stacks.engine.stack import PulumiStack, project_folder

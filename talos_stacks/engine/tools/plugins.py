@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
+from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 from talos_stacks.core.console.wrapping import write_message
@@ -263,3 +264,24 @@ def _require_environment(pulumi: Path, project: Path) -> None:
         return
     if b"virtualenv: .venv" in (project / "Pulumi.yaml").read_bytes():
         raise ToolError(f"{project} has no .venv, and Pulumi would fill one with unverified packages; run `make setup`")
+
+
+PLUGIN_PACKAGES = {plugin.name: plugin.distribution for plugin in PLUGINS}
+"""The Python SDK of each provider. Its version determines the plugin's version."""
+
+
+def find_plugin(name: str = "talos") -> Path | None:
+    """Return a provider's plugin from PATH, or else the matching version that Pulumi installed, or else None."""
+    program = f"pulumi-resource-{name}"
+    if path := shutil.which(program):
+        return Path(path)
+    installed = plugin_cache() / f"resource-{name}-v{package_version(name)}" / program
+    return installed if os.access(installed, os.X_OK) else None
+
+
+def package_version(name: str = "talos") -> str:
+    """Return the version of a provider's SDK, which is also its plugin's, or "" if the SDK is not installed."""
+    try:
+        return version(PLUGIN_PACKAGES[name])
+    except PackageNotFoundError:
+        return ""

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from shlex import join, quote
 
-from talos_stacks.cli.deployed.labs import ONLY_IN_LAB
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
+from talos_stacks.engine.labs import ONLY_IN_LAB
 from talos_stacks.engine.launcher import forwarding, shell_code
 from talos_stacks.engine.tools.shims import write_language_host, write_script
 from talos_stacks.project import find_project

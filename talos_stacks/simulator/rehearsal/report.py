@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.output.plan_text import format_erasures
-from talos_stacks.cli.output.terminal import colorize, format_table, printable
+from talos_stacks.core.console.terminal import colorize, format_table, printable
 from talos_stacks.core.console.wrapping import keep_whole, wrap
 from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.engine.launcher import Launch

@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.cli.deployed.update import UpdateResult, run_update
-from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.core.console.hints import address_hints
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.internal_variables import REHEARSAL_BASE
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.processes import descendants_with, send_signal

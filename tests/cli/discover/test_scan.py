@@ -8,10 +8,10 @@ import pytest
 
 from talos_stacks.cli.commands.doctor import bare_metal
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.deployed import state
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Client
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.stack_file import read
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.inspection.fit import check_fit
 from talos_stacks.simulator import stackfile
@@ -90,7 +90,7 @@ async def test_only_nodes_of_the_stack_get_its_credentials(lab, run, tmp_path, m
     for name, octet in (("cp", 10), ("foreign", 11)):
         await configure(lab, await lab.in_maintenance(name, octet))
     write_project(tmp_path, HEAD + CONTROL_PLANE, lab.network)
-    monkeypatch.setattr(state, "read", lambda _: deployed_state(lab.secrets, lab.credentials(), {}))
+    monkeypatch.setattr(stack_state, "read", lambda _: deployed_state(lab.secrets, lab.credentials(), {}))
     arguments = ("discover", f"{lab.network}.8/29", f"{lab.network}.12", "--output", "json")
     code, out, _ = await asyncio.to_thread(run, *arguments)
     (node,), (foreign, silent) = json.loads(out)["machines"], json.loads(out)["unread"]
@@ -101,7 +101,7 @@ async def test_only_nodes_of_the_stack_get_its_credentials(lab, run, tmp_path, m
     def locked(_):
         raise CliError("the passphrase is wrong")
 
-    monkeypatch.setattr(state, "read", locked)
+    monkeypatch.setattr(stack_state, "read", locked)
     code, _, err = await asyncio.to_thread(run, "discover")
     assert code == 1 and "the stack's credentials cannot be used: the passphrase is wrong" in err
 

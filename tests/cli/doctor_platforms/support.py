@@ -12,7 +12,7 @@ import pytest
 from talos_stacks.cli.commands.doctor import _print_results
 from talos_stacks.cli.commands.doctor.platform import check_platform
 from talos_stacks.cli.commands.doctor.results import CheckTarget
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import Finding, Severity
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
@@ -36,8 +36,8 @@ def diagnose(
     with pytest.MonkeyPatch.context() as patch:
         mock_http(patch, respond)
         patch.setattr("talos_stacks.cli.commands.doctor.platform.find_tool", lambda _: Path("pulumi"))
-        patch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: config)
-        patch.setattr("talos_stacks.cli.deployed.backend.resources", lambda _: state)
+        patch.setattr("talos_stacks.engine.backend.secret_config", lambda _: config)
+        patch.setattr("talos_stacks.engine.backend.resources", lambda _: state)
         return list(check_platform(CheckTarget(Path(), stack, load(cluster) if part == "cluster" else None)))
 
 

@@ -144,13 +144,13 @@ def enter_project(memory, run, tmp_path, monkeypatch):
         memory.after(f"Reset {node.name}", memory[node.name].files.clear)
         memory[node.name].files[DATA] = project.current_data[:-32]  # A database file has no hash.
     executor = partial(ThreadPoolExecutor, initializer=memory.clock.include_thread)
-    monkeypatch.setattr("talos_stacks.cli.deployed.cluster_context.ThreadPoolExecutor", executor)
+    monkeypatch.setattr("talos_stacks.engine.cluster.context.ThreadPoolExecutor", executor)
     monkeypatch.setenv("NO_COLOR", "1")
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setattr("sys.stdin", io.StringIO())
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: project.state)
-    monkeypatch.setattr("talos_stacks.cli.deployed.state.read_if_available", lambda _: project.state)
-    monkeypatch.setattr("talos_stacks.cli.deployed.outages.find_tool", lambda _: tmp_path / "pulumi")
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: project.state)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read_if_available", lambda _: project.state)
+    monkeypatch.setattr("talos_stacks.engine.cluster.outages.find_tool", lambda _: tmp_path / "pulumi")
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
     monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.LEADERLESS_SECONDS", 0.0)
     return project

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 import pytest
 
 from talos_stacks.cli.commands.up import order_gate
-from talos_stacks.cli.commands.up.readiness import Readiness
-from talos_stacks.cli.deployed.history import History
+from talos_stacks.cli.commands.up.order_gate import Readiness
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.backend import History
 from tests.cli.many_stacks.support import write_stacks
 
 START = 1_000_000.0

@@ -7,8 +7,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from talos_stacks.cli.commands.status import collect
-from talos_stacks.cli.deployed import backend, state
-from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
+from talos_stacks.engine import backend, stack_state
+from talos_stacks.engine.cluster.unfinished import revert_removals
 from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
 from talos_stacks.lifecycle.node.annotations import CORDON, WORKLOADS
 from talos_stacks.topology import load
@@ -128,7 +128,7 @@ def test_marker_stays_without_a_trusted_login(run, migration, memory, pulumi_cli
 
 
 def test_reset_without_a_state_returns_the_machine_to_service(run, migration, memory, monkeypatch):
-    monkeypatch.setattr(state, "read_if_available", lambda _: None)
+    monkeypatch.setattr(stack_state, "read_if_available", lambda _: None)
     write_stack(migration.settings())
     memory.kubernetes.cordon("old1", CORDON)
     code, _, err = run("reset", "w1", "--yes", "--talosconfig", "talosconfig")

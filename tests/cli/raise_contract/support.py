@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from tests.projects import write_files

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from typing import Any
 
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig.contracts.meaning import meaning
 from talos_stacks.machineconfig.contracts.proof import find_differences
 from talos_stacks.simulator import control

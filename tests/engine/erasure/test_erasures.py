@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.erasures import find_erasures
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.preview import run_preview
 from talos_stacks.engine.saved_plans import require_saved, save_erasures
 from talos_stacks.engine.stack import PulumiStack

@@ -11,10 +11,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.deployed import backend, pulumi
-from talos_stacks.core.errors import CliError, OperationError
-from talos_stacks.engine import lock_holders, recovery, state_store, statefiles
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import CliError, OperationError, PulumiError
+from talos_stacks.engine import backend, lock_holders, recovery, state_store, statefiles, updates
 from talos_stacks.engine.pending_operations import OrphanError, clean_up_operation
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.processes import User, current_user
@@ -236,7 +234,7 @@ def test_second_update_is_told_to_wait(stack):
         command = [sys.executable, "-m", "talos_stacks.engine", "up", "--yes", "--stack", "trial"]
         second = subprocess.run(command, cwd=stack.folder, capture_output=True, text=True)
         with pytest.raises(CliError, match="an update of trial is still running"):
-            pulumi.run(stack, "destroy")
+            updates.run(stack, "destroy")
     assert second.returncode == 1 and "an update of trial is still running" in second.stderr
     assert "cancel" not in second.stderr and "recover" not in second.stderr
 

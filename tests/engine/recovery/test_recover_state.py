@@ -7,8 +7,8 @@ import httpx
 import pytest
 
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine import recovery
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.recovery import run
 from talos_stacks.state.update_records import WRITTEN_BY
 from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT

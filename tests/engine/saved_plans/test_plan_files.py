@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.saved_plans import enforcing_options, require_fresh, saving_plan
 from talos_stacks.state.report import ProgramReport
 from tests.cli.memory_pulumi import ROOT

@@ -7,9 +7,9 @@ import pulumi
 import pytest
 from talos_stacks.components.rollout.import_gate import CHANGE_IMPORTED, ImportGate
 
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, Requirements
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import ClusterContext, Requirements
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.lifecycle.health.identity import find_proven
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load

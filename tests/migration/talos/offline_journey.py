@@ -10,9 +10,9 @@ from talos_stacks.components.changes.network import check_static_address
 
 from talos_stacks.cli.commands.raise_contract.files import write
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.main import main
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine import backend
+from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.contracts.meaning import meaning
 from talos_stacks.machineconfig.contracts.proof import find_differences

@@ -5,7 +5,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from talos_stacks.cli.commands.import_ import cluster as import_cluster
-from talos_stacks.cli.deployed import running_configs
+from talos_stacks.engine.cluster import running_configs
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.migration.talos import Machine

@@ -11,7 +11,7 @@ from talos_stacks.cli.commands.raise_contract.files import write
 from talos_stacks.cli.commands.raise_contract.imported import derivable_files
 from talos_stacks.cli.commands.raise_contract.plan import RaisePlan, plan_raise, target_contract
 from talos_stacks.cli.commands.raise_contract.report import report_text
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.contracts.meaning import meaning
 from talos_stacks.machineconfig.contracts.proof import find_differences

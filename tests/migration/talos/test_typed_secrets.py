@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.cli.configs.compare import is_real_change, running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.main import main
-from talos_stacks.cli.project.stackfile import read
+from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig.diff import compare
 from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import NAME, ExampleCluster, OlderCluster, configurations

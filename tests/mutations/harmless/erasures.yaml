@@ -1,7 +1,7 @@
 equivalent:
   components/nodes/guards.py:
     '__init__ always unconfirmed': It only saves reading Pulumi's options; an empty list is replaced by an empty list.
-  talos_stacks/cli/commands/up/confirmation.py:
+  talos_stacks/cli/commands/up/stack_update.py:
     'show_plans always plan.changes': Only `up --all` calls it, which previews every stack. The check narrows the type.
     'require_unchanged never plan.preview is None': >-
       A preview is skipped only with --yes and for a single stack, and then nothing calls this. The check narrows the type.

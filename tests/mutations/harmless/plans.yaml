@@ -2,5 +2,5 @@ equivalent:
   components/runtime/confirmed_inputs.py:
     'bind_input never not is_report_requested() and not confirmed': The digest is then computed, but neither sent nor compared.
     '_digest_patches always patch.text not in digests': The same digest is only computed again.
-  talos_stacks/cli/commands/up/fingerprint.py:
+  talos_stacks/cli/commands/up/planning.py:
     'after_preview always current != self.stack_files.get(name)': An unchanged file is read again, and keeps its digest.

@@ -14,8 +14,8 @@ from zipfile import ZipFile
 
 import pytest
 
-from talos_stacks.cli.deployed.plugins import PACKAGES
 from talos_stacks.engine.tools import PULUMI, ToolError
+from talos_stacks.engine.tools.plugins import PLUGIN_PACKAGES
 from tests.checkout import ROOT
 from tests.engine.mirror import running_mirror
 from tools.release.bundle import populate
@@ -143,7 +143,7 @@ def test_image_has_pinned_pulumi_version_and_all_plugins() -> None:
     text = (ROOT / "tools/release/Dockerfile").read_text()
     operator = (ROOT / "pipelines/operator.yaml").read_text()
     assert re.findall(r"pulumi/pulumi[^\s:]*:([\d.]+)\S*$", f"{text}\n{operator}", re.M) == [PULUMI.version] * 2
-    assert dict(re.findall(r"&& plugin (\S+) (\S+)", text)) == PACKAGES
+    assert dict(re.findall(r"&& plugin (\S+) (\S+)", text)) == PLUGIN_PACKAGES
 
 
 def test_image_and_operator_run_as_users_with_an_account() -> None:

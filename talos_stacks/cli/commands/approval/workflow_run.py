@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Self
 
 from talos_stacks.cli.commands.comment.host import GitHostClient, require_variable
-from talos_stacks.cli.deployed import backend
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend
 from talos_stacks.engine.saved_plans import digest_state
 from talos_stacks.project import StackRef
 from talos_stacks.state import StateIndex

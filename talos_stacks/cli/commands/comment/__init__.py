@@ -8,7 +8,7 @@ import click
 from talos_stacks.cli.commands.comment.host import GitHostClient, GitHostError, client_for_ci, first_line
 from talos_stacks.cli.decorators import command
 from talos_stacks.cli.options import Options
-from talos_stacks.cli.output.terminal import print_progress, print_verbatim
+from talos_stacks.core.console.terminal import print_progress, print_verbatim
 from talos_stacks.core.errors import CliError
 from talos_stacks.project.texts import read_input
 

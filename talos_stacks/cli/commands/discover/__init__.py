@@ -22,14 +22,15 @@ from talos_stacks.cli.commands.discover.scan import Scan, parse_targets, scan
 from talos_stacks.cli.commands.discover.settings import ask_for_disk
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.deployed import labs, running_configs, state
 from talos_stacks.cli.options import Options, selected_stack, selected_stack_ref
-from talos_stacks.cli.output.terminal import print_progress, print_result, print_verbatim, warn
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.cli.project.write_files import write_inventory
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.core.console.terminal import print_progress, print_result, print_verbatim, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
+from talos_stacks.engine import labs, stack_state
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import join_names
 from talos_stacks.project.inventory import file_name
 from talos_stacks.topology import TopologyError, load
@@ -138,7 +139,7 @@ def _check_writable(stack: StackFile, role: str) -> None:
 def _credentials(options: DiscoverOptions, stack: StackFile) -> Sequence[Credentials]:
     if options.talosconfig:
         return [running_configs.read_talosconfig(options.talosconfig)]
-    deployed = state.read(stack)
+    deployed = stack_state.read(stack)
     return deployed.candidate_credentials or [deployed.credentials]
 
 

@@ -6,8 +6,8 @@ from dataclasses import asdict, dataclass
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-from talos_stacks.cli.output.terminal import format_cell, format_table, printable
 from talos_stacks.clients.talos.hardware import Disk, Hardware, Link, System, is_drive, is_physical, mac_address
+from talos_stacks.core.console.terminal import format_cell, format_table, printable
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.inspection.disks import format_size
 from talos_stacks.project.inventory import Record

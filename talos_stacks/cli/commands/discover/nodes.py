@@ -10,8 +10,8 @@ from typing import Any
 
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, plain, signature
 from talos_stacks.cli.commands.discover.settings import Ask, Member, fill_in
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import Path, join_names
 from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint, fingerprints, how_to_record
 from talos_stacks.project.inventory import InventoryError, Record, file_name, read_records

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, DiscoveredMachine, describe_disk, plain
-from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.clients.talos.hardware import Disk
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.console.terminal import print_progress, print_question
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.inspection.disks import select_disks
 from talos_stacks.lifecycle.inspection.fit import data_fault, foreign_formats

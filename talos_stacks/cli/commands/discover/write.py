@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.project.editing import save_cluster
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.role import ROLES
 

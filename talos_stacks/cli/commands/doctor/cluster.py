@@ -5,15 +5,16 @@ from collections.abc import Iterator
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
-from talos_stacks.cli.deployed import running_configs, state
-from talos_stacks.cli.deployed.cluster_context import accepted_credentials
-from talos_stacks.cli.deployed.node_ports import reaching_nodes
-from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import find_in_any_namespace
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.cluster.context import accepted_credentials
+from talos_stacks.engine.cluster.node_ports import reaching_nodes
+from talos_stacks.engine.cluster.unfinished import find_open_records
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.lifecycle.health.polling import ONE_TRY
@@ -40,8 +41,8 @@ def check_deployed_cluster(subject: CheckTarget) -> Iterator[Finding]:
     if subject.stack is None or subject.topology is None or find_tool(PULUMI) is None:
         return
     try:
-        deployed = state.read(subject.stack)
-    except state.NotDeployedError:
+        deployed = stack_state.read(subject.stack)
+    except stack_state.NotDeployedError:
         return
     except CliError:  # `check_backend` reports why
         yield notice(_NAME, "not checked: the stack has no readable state")

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
-from talos_stacks.cli.deployed.plugins import find, package_version
 from talos_stacks.engine.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
+from talos_stacks.engine.tools.plugins import find_plugin, package_version
 from talos_stacks.engine.tools.shims import find_language_host
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.findings import Finding, FindingsError
@@ -135,7 +135,7 @@ def check_plugins(subject: CheckTarget) -> Iterator[Finding]:
     if subject.topology and (provider := PROVIDERS.get(subject.topology.platform.kind)):
         providers.append(provider.package)
     for name in providers:
-        if executable := find(name):
+        if executable := find_plugin(name):
             yield passed(f"plugin {name}", str(executable))
         else:
             message = f"{package_version(name)} is not installed; the first run downloads it from github.com"

@@ -9,11 +9,12 @@ from email.utils import parsedate_to_datetime
 from ipaddress import IPv4Address, ip_network
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
-from talos_stacks.cli.deployed import running_configs, state
 from talos_stacks.clients.image_factory import FactoryError, read_date
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import GUIDE, is_macos, with_local_network_hint
 from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.cluster import running_configs
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.lifecycle.node.routes import use_routes
@@ -99,7 +100,7 @@ def _proxied_nodes(subject: CheckTarget, nodes: list[Node]) -> list[Node]:
         return []
     use_routes(subject.topology)
     try:
-        answers = running_configs.fetch_configs(nodes, state.read(subject.stack).credentials)
+        answers = running_configs.fetch_configs(nodes, stack_state.read(subject.stack).credentials)
     except CliError:
         return []
     return [answer.node for answer in answers if not answer.error]

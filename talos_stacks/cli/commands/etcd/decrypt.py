@@ -9,14 +9,14 @@ from typing import BinaryIO
 import click
 
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
-from talos_stacks.cli.deployed import backend, state
-from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
-from talos_stacks.cli.deployed.program_topology import export_if_possible, with_program_topology
 from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend, stack_state
+from talos_stacks.engine.cluster.context import load_topology, run_async
 from talos_stacks.engine.destroy.snapshot import read_kept_secrets
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
 from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
@@ -69,7 +69,7 @@ def _own_identities(stack: StackFile, topology: Topology, beside: SnapshotStorag
     config = backend.secret_config(stack)
     source = secrets_source(topology, stack.folder, config)
     yield OwnKeys(source.etcd_ca if source else None, config.get(SNAPSHOT_IDENTITY_KEY, "")).identity
-    if deployed := state.read_if_available(stack):
+    if deployed := stack_state.read_if_available(stack):
         yield OwnKeys(deployed.bundle.etcd).identity
     for bundle in read_kept_secrets(backend.pulumi_stack(stack), beside):
         yield OwnKeys(bundle.etcd).identity

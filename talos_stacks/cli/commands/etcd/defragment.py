@@ -4,11 +4,11 @@ import click
 
 from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
-from talos_stacks.cli.deployed.outages import CommandLock
 from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import ClusterContext, run_async
+from talos_stacks.engine.cluster.outages import CommandLock
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_alarms import NOSPACE
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport

@@ -4,13 +4,18 @@ import click
 
 from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.deployed.cluster_context import run_async
-from talos_stacks.cli.deployed.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
-from talos_stacks.cli.deployed.snapshots import back_up_before
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import run_async
+from talos_stacks.engine.cluster.outages import (
+    CommandLock,
+    back_up_before,
+    find_open_work,
+    loss_lines,
+    warn_about_erased_disks,
+)
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.losses import read_kept_mounts

@@ -11,15 +11,14 @@ from talos_stacks.cli.commands.etcd.decrypt import identity_option, read_identit
 from talos_stacks.cli.commands.etcd.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
-from talos_stacks.cli.deployed.outages import CommandLock, warn_about_erased_disks
-from talos_stacks.cli.deployed.snapshots import own_keys
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import ClusterContext, run_async
+from talos_stacks.engine.cluster.outages import CommandLock, own_keys, warn_about_erased_disks
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState

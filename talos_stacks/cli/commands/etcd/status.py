@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.terminal import colorize, format_table, print_json, print_result
+from talos_stacks.core.console.terminal import colorize, format_table, print_json, print_result
+from talos_stacks.engine.cluster.context import ClusterContext, run_async
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE

@@ -7,12 +7,12 @@ import click
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
 from talos_stacks.cli.decorators import command, talosconfig_option
-from talos_stacks.cli.deployed import running_configs
-from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials, address_map
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.cluster.context import run_async
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration

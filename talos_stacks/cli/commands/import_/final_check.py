@@ -9,10 +9,10 @@ from tempfile import TemporaryDirectory
 
 from talos_stacks.cli.commands.check import check_stack
 from talos_stacks.cli.project.projectfile import FILE as PROJECT_FILE
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core import limits
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import read
 from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.machineconfig.sources import Sources

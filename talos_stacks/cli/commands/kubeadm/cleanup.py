@@ -9,11 +9,11 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.deployed.cluster_context import ClusterContext
 from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.talos import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import ClusterContext
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.members import EtcdCluster

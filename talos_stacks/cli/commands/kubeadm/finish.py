@@ -9,14 +9,14 @@ from typing import Any
 import click
 
 from talos_stacks.cli.commands.kubeadm.cleanup import MigrationProgress, clean_up, find_key_copies, inspect_migration
-from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
+from talos_stacks.cli.commands.preview.changes import run_preview
 from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
 from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import ClusterContext, run_async
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
 from talos_stacks.state.properties import TOKEN

@@ -10,13 +10,13 @@ from pathlib import Path, PurePosixPath
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
-from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import limits
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
 from talos_stacks.machinery.importing import SecretsImportError, describe_ca
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml

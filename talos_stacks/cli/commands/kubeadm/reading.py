@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
 from talos_stacks.clients.talos import CredentialsError, https
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.generate import host_problem

@@ -9,13 +9,13 @@ import click
 
 from talos_stacks.cli.commands.kubeconfig.merging import merge_kubeconfig
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
-from talos_stacks.cli.deployed import state
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.node_ports import note_closed_ports
 from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.cli.output.terminal import print_result, print_unmasked
+from talos_stacks.core.console.terminal import print_result, print_unmasked
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.cluster.node_ports import note_closed_ports
 
 _STDOUT = "-"
 _ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other
@@ -48,7 +48,7 @@ def run(options: Options, out: str | None, force: bool) -> int:
     stack = deployed_stack(options)
     if not (stack.has_cluster or stack.has_own_program):
         raise CliError(f"stack {stack.name} has no cluster, so it has no kubeconfig; name another one with --stack")
-    admin = state.read(stack).admin_kubeconfig
+    admin = stack_state.read(stack).admin_kubeconfig
     if not admin:
         raise CliError(
             f"{stack.name} has no kubeconfig yet, because its first update has not finished; run `talos-stacks up`"

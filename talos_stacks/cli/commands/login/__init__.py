@@ -7,7 +7,7 @@ import click
 from talos_stacks.cli.commands.login.credentials import Kubectl, default_path, fetch_credentials, merge_context
 from talos_stacks.cli.decorators import PATH, command, output_option
 from talos_stacks.cli.options import Options
-from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.core.console.terminal import print_json, print_result
 from talos_stacks.topology.talos_access import MANUAL, ROLES_HELP, TALOS_ROLES
 
 _ABOUT = f"""Get a Talos role that the stack key talosAccess gives to one of your groups. This needs kubectl and

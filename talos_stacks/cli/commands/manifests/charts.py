@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.terminal import print_progress
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.charts import (
     chart_path,

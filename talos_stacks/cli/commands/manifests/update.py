@@ -5,11 +5,11 @@ from tempfile import TemporaryDirectory
 
 from talos_stacks.cli.commands.manifests.charts import Charts
 from talos_stacks.cli.decorators import command, stack_option
-from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.options import Options, resolve_project, selected_stacks
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import replace_file
+from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.tools import HELM, ensure_tool
 from talos_stacks.machineconfig.helm.rendering import Helm
 

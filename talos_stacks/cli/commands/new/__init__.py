@@ -25,8 +25,8 @@ from talos_stacks.cli.commands.new.questions import (
 )
 from talos_stacks.cli.decorators import PATH, command
 from talos_stacks.cli.options import Options
-from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.write_files import write_inventory, write_stack_files
+from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import did_you_mean, join_names

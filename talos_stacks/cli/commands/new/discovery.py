@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.discover.scan import parse_targets, scan
 from talos_stacks.cli.commands.discover.settings import ask_for_disk
 from talos_stacks.cli.commands.discover.write import patched_roles
 from talos_stacks.cli.commands.new.questions import FOUND, FOUND_GATEWAYS, FOUND_SUBNETS
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.findings import join_names

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands import schema
-from talos_stacks.cli.output.terminal import warn
+from talos_stacks.core.console.terminal import warn
 from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented

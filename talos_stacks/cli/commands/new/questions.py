@@ -6,8 +6,8 @@ from functools import partial
 from ipaddress import IPv4Address, IPv4Network, ip_network
 from typing import Any, TypeAlias
 
-from talos_stacks.cli.output.terminal import print_progress, print_question
 from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.console.terminal import print_progress, print_question
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machinery.releases.compatibility import DEFAULT_VERSIONS

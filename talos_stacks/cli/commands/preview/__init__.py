@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.preview.changes import preview_stack
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
 from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.cli.output.terminal import print_json, print_markup, print_result
+from talos_stacks.core.console.terminal import print_json, print_markup, print_result
 from talos_stacks.core.errors import CliError
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}

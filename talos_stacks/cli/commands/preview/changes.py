@@ -1,31 +1,69 @@
-"""Derive the changes to each node from Pulumi's steps and from the differences that the program has reported."""
+"""Run a preview, and derive the changes to each node from Pulumi's steps and from the program's report."""
 
 import os
-from collections.abc import Mapping
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.preview.pulumi_preview import preview_update, saving_plan
-from talos_stacks.cli.commands.preview.rollout import plan_of, step_kinds
-from talos_stacks.cli.commands.preview.summary import Preview
+from talos_stacks.cli.commands.preview.summary import Preview, plan_of, step_kinds
 from talos_stacks.cli.configs.rendered_configs import stack_file_origin
-from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import preview, update_preview
+from talos_stacks.engine.backend import pulumi_executable
 from talos_stacks.engine.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
+from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.engine.saved_plans import plan_file
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_state import StackState
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
-from talos_stacks.state import urn_type
+from talos_stacks.state import StateIndex, urn_type
 from talos_stacks.state.differences import ChangedValue, ConfigChange, Differences
 from talos_stacks.state.own_program import has_stored_topology, lacks_cluster
 from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Topology, TopologyError, load
+
+
+def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
+    """Run one preview with exactly these additional Pulumi options and variables."""
+    return preview.run_preview(_target(stack), options, environment or {})
+
+
+def preview_update(
+    stack: StackFile, *options: str, environment: Mapping[str, str] | None = None, may_write: bool = False
+) -> PulumiPreview:
+    """Preview an update with the refresh that it needs. With ``may_write``, each refresh is announced."""
+    announce = print_result if may_write else None
+    return update_preview.preview_update(
+        _target(stack), options, environment or {}, may_write=may_write, announce=announce
+    )
+
+
+@contextmanager
+def saving_plan(stack: StackFile, file: Path) -> Iterator[tuple[StateIndex, PulumiPreview]]:
+    """Yield the state and the preview of the next update, and save its plan if the block succeeds too."""
+    from talos_stacks.engine import saved_plans
+    from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes  # these are slow to import
+
+    def wait_for_nodes() -> None:
+        with suppress(CliError):  # The preview reports a node that it cannot query.
+            wait_for_unfinished_nodes(stack)
+
+    with saved_plans.saving_plan(_target(stack), file, wait_for_nodes) as planned:
+        yield planned
+
+
+def _target(stack: StackFile) -> PulumiStack:
+    ask_for_passphrase(stack.name, stack.folder)
+    return PulumiStack(pulumi_executable(), stack.name, stack.folder)
+
 
 _NODES_NOT_READ = (
     "the nodes were not read, and a new config reverts edits made with talosctl; `up` and `preview --refresh` list them"
@@ -73,7 +111,7 @@ def _has_missed_something(stack: StackFile, digest: PulumiPreview) -> bool:
 
 
 def _open_ports(stack: StackFile, state: StackState) -> AbstractContextManager[None]:
-    from talos_stacks.cli.deployed.node_ports import has_closed_ports, reaching_nodes  # slow to import
+    from talos_stacks.engine.cluster.node_ports import has_closed_ports, reaching_nodes  # slow to import
 
     topology = _valid_topology(stack)
     if topology and has_closed_ports(topology) and state.decrypt_if_possible():
@@ -105,7 +143,7 @@ def summarize(
     if differences is None and not _has_next_topology(stack, state):
         return _with_unknown_configs(replace(summary, reapplied=frozenset(updated)))
     if differences is None:
-        from talos_stacks.cli.commands.preview.unreported import compare_with_state, compare_without_state  # slow
+        from talos_stacks.cli.commands.preview.node_queries import compare_with_state, compare_without_state  # slow
 
         deployed = state.decrypt_if_possible() if state.resources().cluster.outputs(tokens.SECRETS) else None
         if deployed is None:

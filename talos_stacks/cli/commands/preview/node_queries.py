@@ -1,33 +1,89 @@
-"""Ask the running nodes for what no preview knows: manual edits, unreachable nodes and takeovers of manifests."""
+"""Find what a preview does not report, from the stack's files, its state and the running nodes.
+
+The program reports no differences before a node is configured, while a config is unknown, or without a ``Cluster``.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
 
-from talos_stacks.cli.commands.preview.rollout import removed_nodes
-from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.preview.unreported import as_found_by_program
+from talos_stacks.cli.commands.preview.summary import Preview, removed_nodes, step_kinds
 from talos_stacks.cli.configs.compare import running_and_rendered
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.deployed import running_configs
-from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology, run_async
-from talos_stacks.cli.deployed.node_ports import can_reach_nodes
-from talos_stacks.cli.deployed.running_configs import RunningConfig
-from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.cluster.context import accepted_credentials, load_topology, run_async
+from talos_stacks.engine.cluster.node_ports import can_reach_nodes
+from talos_stacks.engine.cluster.running_configs import RunningConfig
 from talos_stacks.engine.preview import PulumiPreview
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_state import StackState
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_configs
+from talos_stacks.lifecycle.rollout.plan import StepKind
+from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
+from talos_stacks.lifecycle.updates.found_work import with_found_work
+from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.provenance.lookup import cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes, node_effects, value_changes
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.differences import ConfigChange
+from talos_stacks.machinery import ConfigError
+from talos_stacks.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.state.differences import ClusterDifference, ConfigChange, Differences
 from talos_stacks.topology import Node
+
+
+def compare_without_state(stack: StackFile, digest: PulumiPreview) -> ClusterDifference | None:
+    """Compare the stack file with an empty state. Return None if the file has no valid cluster."""
+    try:
+        topology = load_topology(stack).ignoring_holds()
+    except CliError:  # the stack is a foundation, or its program defines the cluster
+        return None
+    # If the state was only unreadable, its removals must still be shown.
+    state = _refreshed(DeployedState(memberships=removed_nodes(digest)), digest)
+    return compare_nodes(PendingChanges(topology, state), unconfigured_members(state))
+
+
+def compare_with_state(stack: StackFile, digest: PulumiPreview, state: DeployedState) -> Differences:
+    """Render the configs, and compare them as the program does. Raises CliError."""
+    prepared = prepare(stack, state)
+    plan = replace(prepared.plan, topology=prepared.plan.topology.holding(digest.outage.held))
+    state = _refreshed(as_found_by_program(stack, state, digest), digest)
+    texts = {node.name: prepared.final(node) for node in plan.topology.nodes if node.name in state.configurations}
+    try:
+        return find_differences(DesiredConfigs(plan, state.bundle, state.config, texts), state)
+    except ConfigError:
+        raise CliError(f"a machine config in the state of {stack.name} cannot be parsed") from None
+
+
+def as_found_by_program(stack: StackFile, state: DeployedState, digest: PulumiPreview) -> DeployedState:
+    """Return the state with what the program has found of an unfinished update. Raises CliError."""
+    try:
+        return with_found_work(state, digest.report.found)
+    except KeyError:
+        raise CliError(f"the state of {stack.name} has changed during the preview; run this command again") from None
+
+
+def _refreshed(state: DeployedState, digest: PulumiPreview) -> DeployedState:
+    """Return the state with the values that the steps start from. A preview does not store what it has refreshed."""
+    state = replace(state, reset_nodes=frozenset())  # A reset node has a step, unless it is back.
+    for step in digest.steps:
+        kinds = step_kinds(step)
+        if StepKind.UPGRADE in kinds:
+            installed = InstalledTalos(step.old["version"], step.old["schematic"])
+            state = replace(state, releases={**state.releases, step.name: installed})
+        elif StepKind.KUBERNETES in kinds:
+            observed = {entry["node"]: entry["images"] for entry in step.old.get("nodes", ())}
+            state = replace(state, kubernetes={**state.kubernetes, **observed})
+        elif StepKind.REMOVAL in kinds and step.old.get("stage"):
+            state = replace(state, reset_nodes={*state.reset_nodes, step.name})
+        elif StepKind.KUBEADM_REMOVAL in kinds:
+            state = replace(state, removed_kubeadm_nodes=state.removed_kubeadm_nodes - {step.name})
+    return state
 
 
 @dataclass(frozen=True)

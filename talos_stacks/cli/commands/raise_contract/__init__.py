@@ -14,7 +14,7 @@ from talos_stacks.cli.commands.raise_contract.report import report_text
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.core.console.terminal import print_result
 
 _ABOUT = """Raise versions.contract by one minor version. This changes the stack file and your patches, and needs no
 state and no network. Commit the result, and roll it out with `up`.

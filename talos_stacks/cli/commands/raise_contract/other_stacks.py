@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.plan import unchecked_plan

@@ -16,10 +16,10 @@ from talos_stacks.cli.commands.raise_contract.stack_file import (
     with_moved_waivers,
 )
 from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.project.editing import edited_content
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import Finding, did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault

@@ -9,8 +9,8 @@ from talos_stacks.cli.commands.raise_contract.files import Edit
 from talos_stacks.cli.commands.raise_contract.patches import ManualEdit
 from talos_stacks.cli.commands.raise_contract.plan import RaisePlan
 from talos_stacks.cli.commands.update.report import diff_lines, section
-from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.hints import DATA, address_command
+from talos_stacks.core.console.terminal import colorize
 from talos_stacks.core.secrets.formats import PRIVATE_KEY
 from talos_stacks.findings import join_names, plural, show
 from talos_stacks.machineconfig import Plan

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 
 from talos_stacks.cli.options import Options, deployed_stack, load_context
-from talos_stacks.cli.output.terminal import warn
+from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
@@ -16,9 +16,9 @@ def uncordon(options: Options, target: PulumiStack) -> list[str]:
     deployed = DeployedState.of(StateIndex.of_deployment(target.deployment()))
     if not (deployed.is_bootstrapped or deployed.has_imported_secrets):
         return []
-    from talos_stacks.cli.deployed.cluster_context import load_topology, run_async  # slow to import
-    from talos_stacks.cli.deployed.kubeadm_machines import revert_removals
-    from talos_stacks.cli.deployed.outages import CommandLock
+    from talos_stacks.engine.cluster.context import load_topology, run_async  # slow to import
+    from talos_stacks.engine.cluster.outages import CommandLock
+    from talos_stacks.engine.cluster.unfinished import revert_removals
     from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
     from talos_stacks.topology.stackfile import StackFileError
 

@@ -1,37 +1,76 @@
 """Rebuild a lost state: store the running cluster's secrets in the stack's config, and run an update that imports."""
 
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.recover.running_cluster import MANUAL, read_secrets
 from talos_stacks.cli.commands.up.planning import UpdateRequest, plan_update
 from talos_stacks.cli.commands.up.preparation import ask, open_stack
 from talos_stacks.cli.commands.up.stack_update import apply_update
-from talos_stacks.cli.deployed import backend, state
-from talos_stacks.cli.deployed.cluster_context import desired_machines, load_topology
-from talos_stacks.cli.deployed.labs import resume_command
-from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos import Credentials, decode
+from talos_stacks.clients.talos.errors import WrongMachineError
 from talos_stacks.core import tokens
-from talos_stacks.core.errors import CliError
+from talos_stacks.core.console.terminal import print_result
+from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.core.machine_identity import Roster
-from talos_stacks.engine import recovery
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine import backend, recovery, stack_state
+from talos_stacks.engine.cluster.context import desired_machines, load_topology, run_async
+from talos_stacks.engine.cluster.running_configs import RunningConfig, fetch_configs, read_talosconfig
+from talos_stacks.engine.labs import resume_command
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import NO_STACK, PulumiStack
 from talos_stacks.engine.stack_errors import CORRUPT_STATE
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import join_names, plural
-from talos_stacks.machinery import Bundle
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, label
+from talos_stacks.machinery import Bundle, parse_configuration
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.lost_state import check_rebuildable
+from talos_stacks.migration.talos import Machine
+from talos_stacks.migration.talos.run import secrets_of
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
+
+MANUAL = "docs/how-to/lost-state.md"
+
+
+def read_secrets(topology: Topology, roster: Roster, credentials: Credentials) -> Bundle:
+    """Return the cluster's secrets. Raises CliError if an import would configure a node or bootstrap etcd."""
+    configs = fetch_configs((*topology.controlplanes, *topology.workers, *topology.retiring), credentials)
+    if problems := list(_node_problems(configs)):
+        raise CliError("\n".join(["the state was not rebuilt", *problems]))
+    node, configuration = configs[0].node, parse_configuration(configs[0].text)
+    if problems := list(_wrong_machines(configs, roster)):
+        raise CliError("\n".join(["the state was not rebuilt", *problems, "use the stack file of the last update"]))
+    if not run_async(lambda: etcd.existence(topology.controlplanes, credentials, wait_options=COMMAND_PROBE)).exists:
+        raise CliError("no control plane has etcd; first run `talos-stacks etcd restore SNAPSHOT --talosconfig FILE`")
+    uses_own_key = topology.api_server.encryption not in ("none", "custom")
+    return secrets_of(Machine(label(node), configuration), uses_own_key=uses_own_key).bundle
+
+
+def _wrong_machines(configs: Sequence[RunningConfig], roster: Roster) -> Iterator[str]:
+    for config in configs:
+        if config.error:
+            continue
+        if reasons := roster.contradictions(config.node.name, decode.machine_identity(config.text)):
+            yield str(WrongMachineError(label(config.node), reasons))
+
+
+def _node_problems(configs: Sequence[RunningConfig]) -> Iterator[str]:
+    unread = [config for config in configs if config.error and not config.node.retire]
+    yield from (f"{label(config.node)}: {config.error}" for config in unread)
+    if all(config.error for config in configs):
+        yield "use a talosconfig of this cluster with the role os:admin, and check the route to the nodes"
+    elif unread:
+        yield f"repair these nodes, or leave them out for now ({MANUAL}#a-node-is-down)"
+    for config in configs:
+        if config.node.retire and not config.error:
+            yield f"{label(config.node)}: still runs; remove its `retire` until the state is rebuilt"
 
 
 def rebuild(target: PulumiStack, options: Options, talosconfig: Path, *, force: bool) -> int:
@@ -115,7 +154,9 @@ def _prepare_state(
 ) -> None:
     """Leave an unlocked state that is empty or has this cluster's secrets, and a config that asks for the import."""
     resources = StateIndex.of_deployment(deployment or {}).cluster
-    has_other_secrets = resources.only(tokens.SECRETS) and state.read(stack).bundle.cluster_id != bundle.cluster_id
+    has_other_secrets = (
+        resources.only(tokens.SECRETS) and stack_state.read(stack).bundle.cluster_id != bundle.cluster_id
+    )
     if has_other_secrets and resources.machines:
         raise CliError(
             f"an update after the loss has given {stack.name} new secrets, and VMs for"

@@ -1,8 +1,8 @@
 """Tell the state whether the Proxmox VE guest with a node's VM ID is that node's VM. No guest is changed."""
 
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend
 from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.pending_operations import has_orphans

@@ -13,14 +13,12 @@ from typing import Any
 from talos_stacks.cli.commands.status.collect import observe_cluster
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
-from talos_stacks.cli.deployed import backend, running_configs, state
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
-from talos_stacks.cli.deployed.node_ports import reaching_nodes
-from talos_stacks.cli.deployed.unfinished import with_unfinished_work
 from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.diagram import build_diagram
 from talos_stacks.cli.output.html_report import Page, html
-from talos_stacks.cli.output.terminal import (
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.console.terminal import (
     colorize,
     format_cell,
     format_table,
@@ -29,10 +27,13 @@ from talos_stacks.cli.output.terminal import (
     print_result,
     supports_color,
 )
-from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend, stack_state
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.cluster.context import ClusterContext, load_topology, run_async
+from talos_stacks.engine.cluster.node_ports import reaching_nodes
+from talos_stacks.engine.cluster.unfinished import with_unfinished_work
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.state import StateIndex
@@ -101,7 +102,7 @@ def load_desired(
         secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
         entries = source()
         resources = StateIndex(entries)
-        identity = state.from_resources(stack, entries, secrets)
+        identity = stack_state.from_resources(stack, entries, secrets)
     with reaching_nodes(stack, plan.topology):
         if isinstance(identity, DeployedState):
             identity = with_unfinished_work(identity, plan.topology)

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.deployed import backend
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine import backend
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.project import StackRef
 

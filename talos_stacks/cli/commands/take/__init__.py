@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.take.inputs import is_always_taken, request_input
 from talos_stacks.cli.decorators import command, yes_option
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.findings import FindingsError

@@ -6,21 +6,20 @@ from pathlib import Path
 import click
 
 from talos_stacks.cli.commands.up.all_stacks import UpOptions, update_all
-from talos_stacks.cli.commands.up.migrate_option import migrate_environment
+from talos_stacks.cli.commands.up.options import deadline_environment, migrate_environment, start_deadline
 from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
 from talos_stacks.cli.commands.up.stack_update import update_stack
-from talos_stacks.cli.commands.up.time_limit import deadline_environment, start_deadline
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed.backend import pulumi_executable, pulumi_stack
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
-from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.options import selected_stack
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.backend import pulumi_executable, pulumi_stack
 from talos_stacks.engine.flags import flag_names, flag_values, without_flag
+from talos_stacks.engine.labs import resume_command
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file, require_fresh
 from talos_stacks.engine.stack_errors import precheck_error
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import nearest
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plans
+from talos_stacks.cli.commands.up.options import TIME_LIMIT_REACHED, deadline_environment, start_deadline
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
 from talos_stacks.cli.commands.up.planning import (
     PlannedUpdate,
@@ -18,19 +18,18 @@ from talos_stacks.cli.commands.up.planning import (
     plan_update,
 )
 from talos_stacks.cli.commands.up.preparation import ask
-from talos_stacks.cli.commands.up.stack_update import apply_update
-from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, deadline_environment, start_deadline
+from talos_stacks.cli.commands.up.stack_update import apply_update, confirm_plan, require_unchanged, show_plans
 from talos_stacks.cli.options import Options, reject_with_all, resolve_project
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.plan_text import ErasureLists, format_erasures, leading_erasures
-from talos_stacks.cli.output.terminal import colorize, print_result, printable
 from talos_stacks.cli.project.stack_order import StackOrder
-from talos_stacks.cli.project.stackfile import read
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command, address_hints, hints_for
+from talos_stacks.core.console.terminal import colorize, print_result, printable
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
+from talos_stacks.engine.stack_file import read
 from talos_stacks.findings import join_names
 from talos_stacks.project.environment import restore_environment
 

@@ -4,9 +4,9 @@ from talos_stacks.cli.commands.status.collect import observe_cluster
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.display import load_desired
 from talos_stacks.cli.commands.status.evaluate import rollout_blockers
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed.cluster_context import ClusterContext, run_async
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.engine import backend
+from talos_stacks.engine.cluster.context import ClusterContext, run_async
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of

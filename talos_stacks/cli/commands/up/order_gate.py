@@ -1,4 +1,4 @@
-"""Hold a stack back until those before it are up to date, healthy and soaked, or warn that it goes ahead of them."""
+"""Hold a stack back until those before it are up to date, healthy and soaked, or warn that it goes ahead."""
 
 import sys
 import time
@@ -6,17 +6,53 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 
+from talos_stacks.cli.commands.preview.changes import run_preview
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
-from talos_stacks.cli.commands.up.readiness import Readiness, assess, assess_with_preview
 from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
-from talos_stacks.cli.deployed.node_ports import reaching_nodes
 from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.cli.project.stack_order import ProjectStack, StackOrder
-from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.core.console.terminal import colorize, print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.backend import History
+from talos_stacks.engine.cluster.node_ports import reaching_nodes
+from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.stack_state import with_program_topology
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.deadline import Deadline
+
+
+@dataclass(frozen=True)
+class Readiness:
+    """One observation of a stack."""
+
+    problems: tuple[str, ...] = ()
+    changed_at: float = 0.0
+    """The Unix time since which the stack runs its latest change."""
+
+
+def assess(stack: StackFile) -> Readiness:
+    """Check the last update, the nodes, etcd, Kubernetes and the health checks. Raises CliError."""
+    history = History.read(stack)
+    if not history.is_finished:
+        return Readiness(("its last update has not succeeded",))
+    stack = with_program_topology(stack)
+    if not stack.has_cluster:
+        return Readiness(changed_at=history.changed_at)
+    from talos_stacks.cli.commands.up.cluster_problems import find_problems  # slow to import, and rarely needed
+
+    return Readiness(find_problems(stack), history.changed_at)
+
+
+def assess_with_preview(stack: StackFile) -> Readiness:
+    """Assess a stack that this command has not updated. Only a preview shows a change of VMs or manifests."""
+    readiness = assess(stack)
+    if readiness.problems:
+        return readiness
+    preview = run_preview(stack)
+    if preview.errors:
+        return replace(readiness, problems=(f"its preview fails: {preview.errors[0]}",))
+    return replace(readiness, problems=("it has pending changes",)) if preview.steps else readiness
+
 
 _POLL_SECONDS = 15.0
 _RETRY_SECONDS = 3.0

@@ -1,29 +1,22 @@
-"""Plan an update: get the stack ready, run one preview, and describe the change in the cluster's terms."""
+"""Plan an update: run one preview, describe the change in the cluster's terms, and tell whether it still holds."""
 
+import contextlib
 import os
 import re
 import sys
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Self
 
 from talos_stacks.cli.commands.preview import text
-from talos_stacks.cli.commands.preview.changes import summarize
-from talos_stacks.cli.commands.preview.pulumi_preview import preview_update, run_preview
+from talos_stacks.cli.commands.preview.changes import preview_update, run_preview, summarize
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.up.fingerprint import Fingerprint, changed_error
-from talos_stacks.cli.commands.up.preparation import open_stack
-from talos_stacks.cli.commands.up.renaming import follow_new_name
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.deployed.backend import pulumi_stack
-from talos_stacks.cli.deployed.offline_hosts import revoke_unused_consent
-from talos_stacks.cli.deployed.pulumi import reaching_nodes_before_update, reaching_reset_nodes
-from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.deployed.unfinished import wait_for_unfinished_nodes
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.cli.commands.up.preparation import follow_new_name, open_stack
 from talos_stacks.core import tokens
+from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import (
     CONFIRMED_DRIFT,
@@ -32,14 +25,93 @@ from talos_stacks.core.internal_variables import (
     PRECEDES_UPDATE,
     REVERT_EDITS,
 )
+from talos_stacks.engine import backend
+from talos_stacks.engine.backend import pulumi_stack
+from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes
 from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.engine.invocation import named_for_replacement, tolerating_deletion
 from talos_stacks.engine.preview import PulumiPreview
-from talos_stacks.engine.saved_plans import enforcing_options, require_fresh, require_saved
+from talos_stacks.engine.saved_plans import digest_each_file, enforcing_options, require_fresh, require_saved
+from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.stack_state import StackState
+from talos_stacks.engine.updates import reaching_nodes_before_update, reaching_reset_nodes, revoke_unused_consent
+from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.update_records import has_unfinished_update, needs_nodes_for_preview, needs_refresh
+
+_FRESH_MINUTES = 10
+"""How long a preview is trusted for what no file shows: the platform, the nodes and a foundation's outputs."""
+
+
+@dataclass(frozen=True)
+class Fingerprint:
+    """The inputs of a preview at one moment."""
+
+    stack_files: Mapping[str, str] = field(repr=False)
+    """The digests of the stack file, its shared files and the patches, by their paths in the project."""
+    modified: Mapping[Path, int] = field(repr=False)
+    """The modification time of each file in the project. A program can read any of them."""
+    resources: tuple[StateResource, ...] = field(repr=False)
+    taken: float
+    """The wall-clock time, which also advances while a laptop sleeps."""
+
+    @classmethod
+    def of(cls, stack: StackFile, state: StateIndex) -> Self:
+        """Take the fingerprint now."""
+        return cls(
+            digest_each_file(stack.folder, stack.name), _modification_times(stack.folder), tuple(state), time.time()
+        )
+
+    def require_same_files(self, stack: StackFile) -> None:
+        """Raise CliError if a file has changed. A second preview's steps would not show another value in a config."""
+        differences = digest_each_file(stack.folder, stack.name).items() ^ self.stack_files.items()
+        if names := sorted({name for name, _ in differences}):
+            raise changed_error(stack, f"changed: {join_names(names, limit=4)}")
+
+    def after_preview(self, stack: StackFile) -> Self:
+        """Accept the stack file if its config is still that of ``stack``. Raises CliError if a file has changed.
+
+        Pulumi rewrites a stack file that lacks the key of the stack's secrets, even in a preview.
+        """
+        name, result = stack.path.name, self
+        current = digest_each_file(stack.folder, stack.name).get(name)
+        if current and current != self.stack_files.get(name) and read(stack.name, stack.folder).config == stack.config:
+            result = replace(self, stack_files={**self.stack_files, name: current})
+        result.require_same_files(stack)
+        return result
+
+    def reason_to_preview_again(self, earlier: Self) -> str:
+        """Return why the steps may no longer be those of the earlier preview, or "" if nothing suggests that."""
+        if self.resources != earlier.resources:
+            return "the state has changed"
+        if changed := self.modified.items() ^ earlier.modified.items():
+            return f"{min(path for path, _ in changed)} has changed"
+        if self.taken - earlier.taken > _FRESH_MINUTES * 60:
+            return f"the preview is over {_FRESH_MINUTES} minutes old"
+        return ""
+
+
+def changed_error(stack: StackFile, *details: str) -> CliError:
+    """Return the error for an update that is no longer the previewed one."""
+    problem = f"{stack.name} has changed since this preview, so nothing was applied; run this command again"
+    return CliError("\n".join([problem, *details]))
+
+
+def _modification_times(project: Path) -> dict[Path, int]:
+    times = {}
+    for folder, subfolders, names in os.walk(project):
+        subfolders[:] = [name for name in subfolders if not _is_generated(Path(folder, name))]
+        for file in (Path(folder, name) for name in names):
+            with contextlib.suppress(OSError):  # a broken link, or a file that was just deleted
+                times[file.relative_to(project)] = file.stat().st_mtime_ns
+    return times
+
+
+def _is_generated(folder: Path) -> bool:
+    return folder.name.startswith(".") or folder.name in ("__pycache__", "venv")
+
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--suppress-outputs"}
 _SETS_CONFIG = re.compile(r"-c.*|--config(=.*)?", re.DOTALL)
@@ -311,7 +383,7 @@ def _describe(preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasu
 def _describe_losses(stack: StackFile, state: StackState, changes: Preview) -> list[str]:
     if not changes.rollout.drained:
         return []
-    from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
+    from talos_stacks.engine.cluster.outages import stack_loss_lines  # slow to import
 
     plan = changes.rollout
     return stack_loss_lines(stack, state, plan.drained, erased=plan.erased, old_addresses=changes.old_addresses)

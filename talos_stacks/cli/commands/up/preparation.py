@@ -1,28 +1,26 @@
-"""Get a stack ready for an update: create it if it is missing, and recover it if its last update was killed."""
+"""Get a stack ready for an update: create it, recover it from an update that was killed, and follow its new name."""
 
 import asyncio
 import sys
 from contextlib import suppress
 
-from talos_stacks.cli.deployed import backend, labs
-from talos_stacks.cli.deployed.backend import pulumi_stack
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.interrupted_run import confirm_recovery, pending_operations
-from talos_stacks.cli.output.terminal import print_question, print_result
 from talos_stacks.cli.project.checks import valid_topologies
-from talos_stacks.cli.project.stackfile import StackFile, has_encrypted_values
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
+from talos_stacks.core import tokens
 from talos_stacks.core.console import terminal_clock
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import recovery
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.console.terminal import print_question, print_result
+from talos_stacks.core.errors import CliError, PulumiError
+from talos_stacks.engine import backend, labs, recovery
+from talos_stacks.engine.backend import pulumi_stack
+from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
-from talos_stacks.engine.pending_operations import can_leave_orphan
+from talos_stacks.engine.pending_operations import can_leave_orphan, confirm_recovery, pending_operations
 from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud
 from talos_stacks.engine.stack_errors import explain_error
+from talos_stacks.engine.stack_file import StackFile, has_encrypted_values
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import talos_servers
 from talos_stacks.project import StackRef
@@ -156,3 +154,15 @@ async def _configured_machines(topology: Topology) -> list[str]:
     servers = talos_servers(topology)
     answers = await asyncio.gather(*(demands_certificate(*address_map.split_host_port(server)) for server in servers))
     return [server for server, is_configured in zip(servers, answers, strict=True) if is_configured]
+
+
+def follow_new_name(stack: StackFile, state: StateIndex, name: str, *, yes: bool) -> bool:
+    """Rename the Cluster component if the program has reported another ``name``, and return whether it was renamed."""
+    cluster = state.only(tokens.CLUSTER)
+    if not name or cluster is None or cluster.name == name:
+        return False
+    question = f"The preview needs the cluster {cluster.name} to be named {name} in the state. Rename it there?"
+    ask(question, f"{cluster.name} was not renamed", yes=yes)
+    backend.rename_resource(stack, cluster.urn, name)
+    print_result(f"==> renamed {cluster.name} to {name} in the state; no node was changed")
+    return True

@@ -7,45 +7,110 @@ and then ``require_unchanged`` and ``apply_update`` for each.
 import shlex
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
+from talos_stacks.cli.commands.preview.all_stacks import merged_lines
+from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import summary
-from talos_stacks.cli.commands.up.confirmation import confirm_plan
+from talos_stacks.cli.commands.up.options import exit_code
 from talos_stacks.cli.commands.up.order_gate import with_order_warnings
 from talos_stacks.cli.commands.up.planning import (
+    Fingerprint,
     PlannedUpdate,
     UpdateRequest,
+    changed_error,
     hold_to_saved_plan,
     plan_again,
     plan_update,
 )
-from talos_stacks.cli.commands.up.preparation import recover_dead_update
+from talos_stacks.cli.commands.up.preparation import ask, recover_dead_update
 from talos_stacks.cli.commands.up.summary import fence_lines
-from talos_stacks.cli.commands.up.time_limit import exit_code
-from talos_stacks.cli.deployed.backend import pulumi_stack
-from talos_stacks.cli.deployed.cluster_context import load_topology
-from talos_stacks.cli.deployed.history import History
-from talos_stacks.cli.deployed.node_ports import can_reach_nodes
-from talos_stacks.cli.deployed.offline_hosts import give_up
-from talos_stacks.cli.deployed.program_topology import with_program_topology
-from talos_stacks.cli.deployed.pulumi import prepare_update
-from talos_stacks.cli.deployed.stack_state import StackState
-from talos_stacks.cli.deployed.unfinished import find_open_records
 from talos_stacks.cli.deployed.update import new_log, run_update
-from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.cli.output.plan_text import format_erasures, leading_erasures
 from talos_stacks.core.console.entrypoint import INTERRUPTED
+from talos_stacks.core.console.terminal import colorize, print_result
 from talos_stacks.core.environment import qualify
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.core.errors import CliError, PulumiError
+from talos_stacks.engine import backend
+from talos_stacks.engine.backend import History, pulumi_stack
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.cluster.node_ports import can_reach_nodes
+from talos_stacks.engine.cluster.unfinished import find_open_records
+from talos_stacks.engine.erasures import descriptions_of, find_erasures
 from talos_stacks.engine.flags import flag_values, without_flag
 from talos_stacks.engine.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.engine.ports.port_access import closing_ports_if_locked
+from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.engine.stack_errors import LOCKED
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_state import StackState, with_program_topology
+from talos_stacks.engine.updates import give_up, prepare_update
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.state import StateIndex
 from talos_stacks.state.report import OpenRecord
+
+
+def show_plan(plan: PlannedUpdate) -> None:
+    """Print the erasures, the changes and the losses. Before a question, repeat the erasures, which scroll away."""
+    erasures = {"": plan.erasure_descriptions}
+    repeated = [] if plan.request.yes else format_erasures(erasures)
+    for line in (*leading_erasures(erasures), *plan.lines, *repeated):
+        print_result(line)
+
+
+def show_plans(plans: Mapping[str, PlannedUpdate], *, in_full: bool) -> None:
+    """Print the plans of several stacks, with each shared change once. The caller prints the erasures."""
+    merged = {name: plan.changes for name, plan in plans.items() if plan.changes and _is_routine(plan.changes)}
+    if in_full or len(merged) < 2:
+        merged = {}
+    if merged:
+        for line in merged_lines([*merged.values()]):
+            print_result(line)
+    for name, plan in plans.items():
+        lines = plan.cautions if name in merged else plan.lines
+        if lines and plan.has_steps:
+            print_result(colorize(f"In {name}", "bold"))
+        for line in lines:
+            print_result(line)
+
+
+def _is_routine(changes: Preview) -> bool:
+    """Return whether a merged summary says all that the user must know about these changes."""
+    return changes.has_changes and not (changes.edited or changes.unreachable or changes.rollout.erased)
+
+
+def confirm_plan(plan: PlannedUpdate) -> None:
+    """Show the plan and ask. Raises CliError if it is declined or no longer the same."""
+    show_plan(plan)
+    if plan.has_steps and not plan.request.yes:
+        ask(f"Apply this to {plan.request.stack.name}?", "nothing was changed", yes=False)
+    if sys.stdin.isatty() and not plan.request.yes:  # an update without steps runs too, and nobody is asked
+        require_unchanged(plan)
+    elif plan.preview:
+        plan.fingerprint.require_same_files(plan.request.stack)
+
+
+def require_unchanged(plan: PlannedUpdate) -> None:
+    """Raise CliError if the update would differ from a plan that has waited, for an answer or for another stack."""
+    if plan.preview is None:
+        return
+    stack = plan.request.stack
+    plan.fingerprint.require_same_files(stack)
+    state = StateIndex(backend.resources(stack))
+    current = Fingerprint.of(stack, state)
+    if reason := current.reason_to_preview_again(plan.fingerprint):
+        print_result(f"==> {reason}; checking that the change is still the same")
+        again = plan.run_preview()
+        if again.errors or _steps(again) != _steps(plan.preview):
+            raise changed_error(stack, *again.errors)
+        erasures = find_erasures(again.steps, state, again.report)
+        if unlisted := [erasure for erasure in erasures if erasure not in plan.erasures]:
+            raise changed_error(stack, *descriptions_of(unlisted))
+
+
+def _steps(preview: PulumiPreview) -> set[tuple[str, ...]]:
+    return {(step.op, step.kind, step.name, *sorted(step.diff_reasons)) for step in preview.steps}
 
 
 def update_stack(

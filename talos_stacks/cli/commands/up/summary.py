@@ -4,20 +4,20 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from talos_stacks.cli.commands.up.time_limit import TIME_LIMIT_REACHED, exit_code
-from talos_stacks.cli.deployed.backend import pulumi_stack
+from talos_stacks.cli.commands.up.options import TIME_LIMIT_REACHED, exit_code
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.progress.rows import CLUSTER
-from talos_stacks.cli.output.terminal import colorize, printable
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command
+from talos_stacks.core.console.terminal import colorize, printable
 from talos_stacks.core.console.wrapping import keep_whole, wrap
+from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.progress import ProgressEvent
-from talos_stacks.engine.errors import PulumiError
+from talos_stacks.engine.backend import pulumi_stack
 from talos_stacks.engine.preview import next_steps
 from talos_stacks.engine.stack_errors import credential_hints
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.state import StateIndex

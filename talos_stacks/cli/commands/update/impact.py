@@ -6,8 +6,8 @@ from pathlib import Path
 
 from talos_stacks.cli.configs.compare import NodeDifference, diff_node, rendered_side
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
-from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.machineconfig import Plan, PlanError
 from talos_stacks.machineconfig.diff import ComparableConfig

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.new.files import project_files, release_lock
 from talos_stacks.cli.commands.update.impact import UpdateImpact, assess
-from talos_stacks.cli.deployed.labs import is_lab_running
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.labs import is_lab_running
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.built_in import (
     DISABLED,

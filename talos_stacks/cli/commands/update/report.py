@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.plan import UpdatePlan
-from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.core.console.hints import DATA
+from talos_stacks.core.console.terminal import colorize
 from talos_stacks.core.secrets.formats import URL_CREDENTIALS
 from talos_stacks.findings import plural
 from talos_stacks.project import LOCK_FILE

@@ -1,27 +1,52 @@
-"""Read a stack's Pulumi state for a command."""
+"""Load the state of a stack for a command, only as far as the command needs it."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
+from functools import cached_property
 from typing import TYPE_CHECKING
 
-from talos_stacks.cli.deployed import backend
-from talos_stacks.cli.output.terminal import print_progress, warn
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.core import tokens
+from talos_stacks.core.console.terminal import print_progress, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.formats.state import convert_cluster_outputs
+from talos_stacks.engine import backend
+from talos_stacks.engine.backend import pulumi_executable
 from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex
-from talos_stacks.state.own_program import cluster_urns
+from talos_stacks.state.own_program import cluster_urns, has_stored_topology, stored_topology
 from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
 
 if TYPE_CHECKING:
     from talos_stacks.state.deployed import DeployedState
+
+
+def with_program_topology(
+    stack: StackFile, export: Callable[[StackFile], backend.Resources] = backend.decrypted_resources
+) -> StackFile:
+    """Return the stack with the topology in its state, if that has one. Raises CliError.
+
+    The standard program stores none, so its state is not read.
+    """
+    if not stack.has_own_program:
+        return stack
+    resources = export(stack)
+    stack = replace(stack, exported=resources)
+    cluster = stored_topology(StateIndex(resources).cluster)
+    return stack if cluster is None else stack.with_stored_cluster(cluster)
+
+
+def export_if_possible(stack: StackFile) -> backend.Resources:
+    """Return the decrypted state, or nothing, for a command that also works without one."""
+    ask_for_passphrase(stack.name, stack.folder)
+    return backend.decrypted_resources_if_available(stack)
 
 
 class NotDeployedError(CliError):
@@ -120,3 +145,48 @@ def protected_urns(resources: StateIndex) -> list[str]:
         for item in protected
         if item.urn in cluster or (item.is_within(tokens.FOUNDATION) and item.type.startswith(types))
     ]
+
+
+class StackState:
+    """The state of a stack at one moment. To decrypt it, Pulumi starts twice and derives or fetches its key twice."""
+
+    def __init__(self, stack: StackFile, resources: StateIndex | None = None) -> None:
+        """``resources`` saves the export of the encrypted state."""
+        self._stack = stack
+        self._resources = resources
+
+    def resources(self) -> StateIndex:
+        """Return the resources, with their secrets encrypted. Raises CliError."""
+        if self._resources is None:
+            target = PulumiStack(pulumi_executable(), self._stack.name, self._stack.folder)
+            self._resources = StateIndex.of_deployment(target.deployment())
+        return self._resources
+
+    def deployed_stack(self) -> StackFile:
+        """Return the stack with the topology that its program has stored, if any. Raises CliError.
+
+        That says where the nodes are. What the next update wants may differ.
+        """
+        if not (self._stack.has_own_program and has_stored_topology(self.resources().cluster)):
+            return self._stack
+        cluster = stored_topology(self.decrypt().resources.cluster)
+        return self._stack.with_stored_cluster(cluster or {})
+
+    def decrypt(self) -> "DeployedState":
+        """Return the cluster with its secrets, which are masked from now on. Raises CliError."""
+        if isinstance(self._decrypted, CliError):
+            raise self._decrypted
+        return self._decrypted
+
+    def decrypt_if_possible(self) -> "DeployedState | None":
+        """Return None if the state has no cluster or is unreadable. What was readable is masked in any case."""
+        with suppress(CliError):  # a new stack has no state, and Pulumi itself reports a wrong passphrase
+            return self.decrypt()
+        return None
+
+    @cached_property
+    def _decrypted(self) -> "DeployedState | CliError":
+        try:
+            return read(self._stack)
+        except CliError as error:
+            return error

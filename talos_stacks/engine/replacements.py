@@ -8,8 +8,8 @@ import hashlib
 import json
 from datetime import UTC, datetime
 
-from talos_stacks.cli.output.terminal import warn
 from talos_stacks.core import tokens
+from talos_stacks.core.console.terminal import warn
 from talos_stacks.engine.stack import PulumiStack, combined_output
 from talos_stacks.state import StateIndex
 

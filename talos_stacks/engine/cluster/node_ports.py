@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-from talos_stacks.cli.output.terminal import warn
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
+from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import forwarded_addresses
 
@@ -45,7 +45,7 @@ def reaching_nodes(stack: StackFile, topology: Topology) -> Iterator[None]:
     if not has_closed_ports(topology):
         yield
         return
-    from talos_stacks.cli.deployed.backend import pulumi_stack
+    from talos_stacks.engine.backend import pulumi_stack
     from talos_stacks.engine.ports.port_access import open_ports
     from talos_stacks.engine.ports.port_forwards import Purpose
 

@@ -9,14 +9,15 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, TypeVar
 
-from talos_stacks.cli.deployed import running_configs, state
-from talos_stacks.cli.deployed.node_ports import reaching_nodes
-from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.errors import CliError, OperationError
 from talos_stacks.core.machine_identity import Roster
+from talos_stacks.engine import stack_state
+from talos_stacks.engine.cluster import running_configs
+from talos_stacks.engine.cluster.node_ports import reaching_nodes
+from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.identity import find_proven, find_wrong_machines
 from talos_stacks.lifecycle.health.polling import WaitOptions
@@ -125,7 +126,7 @@ def open_context(
     deployed: DeployedState | None
     if talosconfig:
         credentials = running_configs.read_talosconfig(talosconfig)
-        deployed = state.read_if_available(stack)
+        deployed = stack_state.read_if_available(stack)
         if deployed and not _is_issued_by(credentials, deployed):
             raise CliError(
                 f"{talosconfig}: its current context is not for the cluster {deployed.cluster_name} of stack"
@@ -134,7 +135,7 @@ def open_context(
             )
         cleanup.enter_context(reaching_nodes(stack, topology))
     else:
-        deployed = state.read(stack)
+        deployed = stack_state.read(stack)
         cleanup.enter_context(reaching_nodes(stack, topology))
         credentials = accepted_credentials(topology.nodes, deployed)
     if deployed and requirements.release and (problem := describe_newer_state(stack.name, deployed.written_by)):
@@ -229,12 +230,12 @@ def _cluster_names(roster: Roster) -> set[str]:
     return {identities[0].cluster for identities in roster.identities.values()} - {""}
 
 
-def accepted_credentials(nodes: Sequence[Node], stack_state: DeployedState) -> Credentials:
+def accepted_credentials(nodes: Sequence[Node], deployed: DeployedState) -> Credentials:
     """Return the Talos credentials. During a CA rotation, return those that most nodes accept."""
-    if not stack_state.candidate_credentials:
-        return stack_state.credentials
+    if not deployed.candidate_credentials:
+        return deployed.credentials
     return max(
-        stack_state.candidate_credentials,
+        deployed.candidate_credentials,
         key=lambda candidate: sum(not answer.error for answer in running_configs.fetch_configs(nodes, candidate)),
     )
 

@@ -1,4 +1,8 @@
-"""Start the Pulumi commands that may change a stack, with the checks and the open ports that they need."""
+"""Start the Pulumi commands that may change a stack, with the checks, migrations and open ports that they need.
+
+The state migrations can run apart from an update, because Pulumi rejects one that changes the state in any run with
+--save-plan, --plan, --replace, --target or --exclude (pkg/resource/deploy/state_migration.go, v3.274.1).
+"""
 
 import os
 import sys
@@ -6,22 +10,43 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 
-from talos_stacks.cli.deployed.backend import pulumi_stack
-from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.environment import qualify
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import migrations
+from talos_stacks.core.errors import CliError, PulumiError
+from talos_stacks.core.internal_variables import ONLY_STATE
+from talos_stacks.engine.backend import pulumi_stack
 from talos_stacks.engine.command import NODE_COMMANDS
-from talos_stacks.engine.errors import PulumiError
 from talos_stacks.engine.flags import flag_names
 from talos_stacks.engine.launcher import Launch, Runner
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access, port_forwards
 from talos_stacks.engine.ports.port_forwards import Purpose
-from talos_stacks.engine.stack import prepare_launch
+from talos_stacks.engine.preview import run_program
+from talos_stacks.engine.stack import PulumiStack, combined_output, prepare_launch
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.state import StateIndex
+from talos_stacks.state.host_outage import HostOutage, mark, marked_vms, unmark
 from talos_stacks.topology.node_ranges import mapping
+
+
+def pending_changes(stack: PulumiStack) -> str:
+    """Describe what the next update does that an update plan cannot hold, such as "renews a client certificate".
+
+    This only reads. The result is empty if there is nothing, and also if the program fails, as the next run shows why.
+    Raises PulumiError for the program of another release.
+    """
+    _, report = run_program(stack, ["preview"], {ONLY_STATE: "yes"})
+    return " and ".join(report.unplannable)
+
+
+def migrate(stack: PulumiStack) -> None:
+    """Run the state migrations that are due, without changing any node. Raises PulumiError."""
+    require_unlocked(stack)
+    result, report = run_program(stack, ["up", "--yes", "--skip-preview"], {ONLY_STATE: "yes"})
+    if not report.unplannable:
+        raise PulumiError(combined_output(result))
+
 
 PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.engine")
 """Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
@@ -67,10 +92,10 @@ def prepare_update(stack: StackFile, options: Sequence[str], environment: Mappin
 def migrate_state(stack: StackFile) -> None:
     """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
     target = pulumi_stack(stack)
-    if migrations.pending_changes(target):
+    if pending_changes(target):
         print_progress("==> running the state migrations first; no node is changed")
         try:
-            migrations.migrate(target)
+            migrate(target)
         except PulumiError as error:
             raise CliError(f"the state of {stack.name} could not be migrated; no node was changed\n{error}") from None
 
@@ -104,3 +129,23 @@ def reaching_reset_nodes(stack: StackFile, *, is_update: bool = False) -> Iterat
 
 def _raw_platform(stack: StackFile) -> Mapping[str, Any]:
     return mapping(mapping(stack.config.get("cluster")).get("platform"))
+
+
+def give_up(stack: StackFile, outage: HostOutage) -> None:
+    """Let the next update drop the resources that the user has agreed to give up."""
+    if outage.urns:
+        target = pulumi_stack(stack)
+        deployment = target.deployment()
+        mark(deployment, outage)
+        target.import_state(deployment)
+
+
+def revoke_unused_consent(stack: StackFile, state: StateIndex) -> StateIndex:
+    """Undo ``give_up`` for the VMs that are still in the state, whose hosts may be back. Return the new state."""
+    if not marked_vms(state):
+        return state
+    target = pulumi_stack(stack)
+    deployment = target.deployment()
+    unmark(deployment)
+    target.import_state(deployment)
+    return StateIndex.of_deployment(target.deployment())

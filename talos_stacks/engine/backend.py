@@ -1,21 +1,24 @@
-"""Read and write a stack's state and encrypted config through the Pulumi CLI. Every failure raises CliError.
+"""Read and write a stack's state, history and encrypted config through the Pulumi CLI.
 
-Secrets pass through pipes and stay in memory. They never appear in an argument, a file or a message.
+Every failure raises CliError. Secrets pass through pipes and stay in memory. They never appear in an argument, a file
+or a message.
 """
 
 import json
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from itertools import pairwise
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
-from talos_stacks.cli.deployed import labs
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine import stack_errors
+from talos_stacks.engine import labs, stack_errors
 from talos_stacks.engine.launcher import Result
 from talos_stacks.engine.passphrase import (
     PASSPHRASE,
@@ -266,3 +269,42 @@ def _explain(stack: str, stderr: str) -> str:
     lines = [line.strip() for line in stderr.splitlines() if line.strip()] or ["no error message"]
     errors = [line for line in lines if line.startswith("error: ")] or lines[-1:]
     return f"pulumi failed for stack {stack}: {errors[0].removeprefix('error: ')}"
+
+
+_ENTRIES = 20
+_CHANGING_OPS = ("create", "update", "replace", "delete")
+_SUCCEEDED = "succeeded"
+
+
+@dataclass(frozen=True)
+class History:
+    """The outcome of a stack's recent updates."""
+
+    is_finished: bool = True
+    """Whether the last update succeeded."""
+    changed_at: float = 0.0
+    """The Unix time at which the latest change was complete. If the entries do not reach back to it, a later time."""
+
+    @classmethod
+    def read(cls, stack: StackRef) -> Self:
+        """Query the backend. Raises CliError."""
+        return cls.of(history(stack, _ENTRIES))
+
+    @classmethod
+    def of(cls, entries: Sequence[Mapping[str, Any]]) -> Self:
+        """Evaluate the output of ``pulumi stack history --json``, which starts with the newest entry."""
+        updates = [entry for entry in entries if entry["kind"] == "update"]
+        if not updates:
+            return cls(changed_at=_end_time(entries[-1])) if entries else cls()
+        if updates[0].get("result") != _SUCCEEDED:
+            return cls(is_finished=False)
+        for update, previous in pairwise(updates):
+            changes = update.get("resourceChanges") or {}
+            # Pulumi records a change whose health gate fails, so the update that completes it may have no steps.
+            if any(changes.get(op) for op in _CHANGING_OPS) or previous.get("result") != _SUCCEEDED:
+                return cls(changed_at=_end_time(update))
+        return cls(changed_at=_end_time(updates[-1]))
+
+
+def _end_time(entry: Mapping[str, Any]) -> float:
+    return datetime.fromisoformat(entry.get("endTime") or entry["startTime"]).timestamp()

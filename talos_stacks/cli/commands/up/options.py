@@ -1,14 +1,38 @@
-"""`up --stop-after`: one deadline for all updates of the command. The program enforces it."""
+"""Pass `up --migrate` and `up --stop-after` to the program, which enforces them."""
 
 import os
 import time
+from collections.abc import Sequence
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.engine_output import is_time_limit
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import DEADLINE
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_state import with_program_topology
+from talos_stacks.findings import did_you_mean
 from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
+from talos_stacks.state.proxmox import MIGRATE
+from talos_stacks.topology.platforms import PLATFORMS
+
+
+def migrate_environment(stack: StackFile, names: Sequence[str]) -> dict[str, str]:
+    """Return the variable that asks for these nodes' migrations. Raises CliError for each that is not a node."""
+    if not names:
+        return {}
+    topology = load_topology(with_program_topology(stack))
+    if not PLATFORMS[topology.platform.kind].migrates:
+        raise CliError(f"--migrate: machines cannot migrate on {topology.platform.kind}; remove the option")
+    known = [node.name for node in topology.nodes]
+    problems = [
+        f"--migrate: {stack.name} has no node {name}{did_you_mean(name, known)}" for name in names if name not in known
+    ]
+    if problems:
+        raise CliError("\n".join(problems))
+    return {MIGRATE: ",".join(names)}
+
 
 TIME_LIMIT_REACHED = 3
 """The exit code of an update that has work left, although nothing has failed."""

@@ -1,0 +1,1 @@
+"""Reach the running nodes of a deployed stack from a command. Start with ``context``."""
