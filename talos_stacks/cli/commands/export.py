@@ -133,8 +133,8 @@ def _readme(prepared: PreparedStack, deployed: DeployedState, pending: Sequence[
     node, versions = topology.controlplanes[0], topology.versions
     (address,) = deployed.deployed_addresses(topology, [node.address])
     apply_commands = "\n".join(
-        f"talosctl apply-config --nodes {deployed} --file machines/{name}.yaml"
-        for name, deployed in deployed.addresses.items()
+        f"talosctl apply-config --nodes {current} --file machines/{name}.yaml"
+        for name, current in deployed.addresses.items()
     )
     pending_help = ""
     if pending:
