@@ -35,9 +35,9 @@ from talos_stacks.topology.images import USUAL_FORMATS
 from ..runtime.messages import PlanNote, node_list
 from .change import StackChange
 
-_PATH = ("versions", "kubernetes")
-_IMAGE = ("cluster", "etcd", "image")
-_MANUAL = "docs/reference/upgrades.md#etcd-versions"
+_KUBERNETES = ("versions", "kubernetes")
+_ETCD_IMAGE = ("cluster", "etcd", "image")
+_ETCD_MANUAL = "docs/reference/upgrades.md#etcd-versions"
 _ROLLBACK_MANUAL = "docs/reference/upgrades.md#if-a-rollback-is-not-safe"
 _UNPIN = "docs/reference/project-updates.md#unpin-an-earlier-import"
 _PINNING_CHECK = "topology-owned"
@@ -56,7 +56,7 @@ def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
         else:
             problem = "is more than one minor version above"
             hint = "upgrade one minor version at a time, and run `up` after each"
-        yield Finding.at(_PATH, str(desired), f"{problem} {version}, which runs on {node_list(nodes)}", hint)
+        yield Finding.at(_KUBERNETES, str(desired), f"{problem} {version}, which runs on {node_list(nodes)}", hint)
 
 
 def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
@@ -76,7 +76,7 @@ def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
                 affected[description, argument.path, obstacle].append(node)
     for (description, path, obstacle), nodes in affected.items():
         yield Finding.at(
-            _PATH,
+            _KUBERNETES,
             str(desired),
             f"does not start with {description}, which {obstacle} on {node_list(nodes)} ({path})",
             "remove it, and run `up` with the current Kubernetes version first",
@@ -141,7 +141,7 @@ def _nodes_by_outdated_version(change: StackChange) -> Mapping[str, list[Node]]:
 
 
 @dataclass(frozen=True)
-class _Member:
+class _EtcdMember:
     """An existing control plane. A Talos version is None if it is unknown, or if a patch sets the installer."""
 
     applied: Configuration
@@ -165,7 +165,7 @@ class _Member:
         return _etcd_of(self.final.configuration, self.new_talos)
 
 
-def check_version_steps(change: StackChange) -> Iterator[Finding]:
+def check_etcd_steps(change: StackChange) -> Iterator[Finding]:
     """Reject an update in which etcd goes back or skips a minor version, or in which a member cannot join."""
     members = _members(change)
     running = _cluster_version([member.running for member in members] or _retiring_versions(change))
@@ -179,7 +179,7 @@ def check_version_steps(change: StackChange) -> Iterator[Finding]:
     yield from merge_by_node(replace(finding, check=ETCD_UPGRADE) for finding in findings)
 
 
-def check_applied_arguments(change: StackChange) -> Iterator[Finding]:
+def check_etcd_arguments(change: StackChange) -> Iterator[Finding]:
     """Reject a Talos upgrade if its etcd cannot start with the current config, which changes only afterward."""
     findings = []
     for member in _members(change):
@@ -190,14 +190,14 @@ def check_applied_arguments(change: StackChange) -> Iterator[Finding]:
     yield from merge_by_node(replace(finding, check=ETCD_UPGRADE) for finding in findings)
 
 
-def check_patch_release(change: StackChange) -> Iterator[Finding]:
+def check_etcd_patch_release(change: StackChange) -> Iterator[Finding]:
     """Reject an upgrade from an etcd patch release that is too old for a safe rolling upgrade."""
     findings = []
     for member in _members(change):
         if member.running is None or member.running not in ETCD_UPGRADE_FROM:
             continue
         etcd, talos = ETCD_UPGRADE_FROM[member.running]
-        pinned = image_version(member.applied.find(*_IMAGE) or "")
+        pinned = image_version(member.applied.find(*_ETCD_IMAGE) or "")
         is_too_old = pinned < etcd if pinned else member.old_talos is not None and member.old_talos < talos
         if is_too_old and member.desired and member.desired > member.running:
             message = f"upgrades etcd to {member.desired} from a release before {etcd}, which etcd advises against"
@@ -207,14 +207,14 @@ def check_patch_release(change: StackChange) -> Iterator[Finding]:
     yield from merge_by_node(replace(finding, check=ETCD_UPGRADE) for finding in findings)
 
 
-def _members(change: StackChange) -> list[_Member]:
+def _members(change: StackChange) -> list[_EtcdMember]:
     """Return the existing control planes, or none if the Talos upgrade path is rejected anyway."""
     members = []
     for old, node in change.existing_nodes:
         if node.is_controlplane and old.is_controlplane and (final := change.render(node)):
             old_talos = _installed_talos(change, node)
             new_talos = _talos_of(change.topology, node)
-            members.append(_Member(old.configuration, final, old_talos, new_talos))
+            members.append(_EtcdMember(old.configuration, final, old_talos, new_talos))
     has_error = any(upgrade_path_error(str(member.old_talos), str(member.new_talos)) for member in members)
     return [] if has_error else members
 
@@ -239,7 +239,7 @@ def _talos_of(topology: Topology, node: Node) -> Version | None:
 
 
 def _etcd_of(config: Configuration, talos: Version | None) -> Contract | None:
-    if image := config.find(*_IMAGE):
+    if image := config.find(*_ETCD_IMAGE):
         version = image_version(image)
         return version.contract if version else None
     return ETCD.get(talos.contract) if talos else None
@@ -258,7 +258,7 @@ def _step_problem(old: Contract, new: Contract | None) -> str:
     return ""
 
 
-def _upgrade_findings(change: StackChange, members: Sequence[_Member], running: Contract) -> Iterator[Finding]:
+def _upgrade_findings(change: StackChange, members: Sequence[_EtcdMember], running: Contract) -> Iterator[Finding]:
     ahead = change.state.ahead
     for member in members:
         name = member.final.node.name
@@ -267,17 +267,17 @@ def _upgrade_findings(change: StackChange, members: Sequence[_Member], running: 
             hint = f"set {member.old_talos} again and repair the node on that version, or see {_ROLLBACK_MANUAL}"
             yield _talos_finding(member.final, f"needs a rollback of {name} to {previous}, and that {problem}", hint)
         elif member.upgraded != member.running and (problem := _step_problem(running, member.upgraded)):
-            hint = f"keep the current Talos version on control planes, or change etcd first ({_MANUAL})"
+            hint = f"keep the current Talos version on control planes, or change etcd first ({_ETCD_MANUAL})"
             yield _talos_finding(member.final, problem, hint)
 
 
-def _image_findings(members: Sequence[_Member], running: Contract, upgraded: Contract) -> Iterator[Finding]:
+def _image_findings(members: Sequence[_EtcdMember], running: Contract, upgraded: Contract) -> Iterator[Finding]:
     for member in members:
         if member.desired != member.upgraded and (problem := _step_problem(upgraded, member.desired)):
-            hint = f"restore the previous image ({_MANUAL})"
+            hint = f"restore the previous image ({_ETCD_MANUAL})"
             if not _step_problem(running, member.desired):
                 hint = "Talos is upgraded first, so set the image in a separate update before that"
-            yield member.final.finding(f"the change of cluster.etcd.image {problem}", hint, path=_IMAGE)
+            yield member.final.finding(f"the change of cluster.etcd.image {problem}", hint, path=_ETCD_IMAGE)
 
 
 def _join_findings(change: StackChange, running: Contract) -> Iterator[Finding]:
@@ -290,7 +290,7 @@ def _join_findings(change: StackChange, running: Contract) -> Iterator[Finding]:
             yield _talos_finding(final, f"gives {node.name} etcd {joining}, which {reason}", hint)
 
 
-def _startup_problems(member: _Member, old_talos: Version, new_talos: Version) -> Iterator[str]:
+def _startup_problems(member: _EtcdMember, old_talos: Version, new_talos: Version) -> Iterator[str]:
     """Yield the parts of the applied config with which etcd runs now, but not on the new Talos version."""
     if member.running is None or member.upgraded is None:
         return

@@ -34,7 +34,7 @@ def check_addresses(change: StackChange) -> Iterator[Finding]:
         if obstacle := next(_find_obstacles(change, move), None):
             problem, hint = obstacle
             message = f"is not the current address of {move.node.name} ({move.old_address}), and {problem}"
-            yield _finding(change, move, message, f"{hint} ({MANUAL})")
+            yield _move_finding(change, move, message, f"{hint} ({MANUAL})")
 
 
 def check_imported_addresses(change: StackChange) -> Iterator[Finding]:
@@ -44,7 +44,7 @@ def check_imported_addresses(change: StackChange) -> Iterator[Finding]:
         return
     for move in find_moves(change.topology, state.addresses):
         message = f"is not the current address of {move.node.name} ({move.old_address}), and its import is unfinished"
-        yield _finding(change, move, message, f"restore {move.old_address}, and run `up` before you move the node")
+        yield _move_finding(change, move, message, f"restore {move.old_address}, and run `up` before you move the node")
 
 
 def check_vacated_addresses(change: StackChange) -> Iterator[Finding]:
@@ -66,10 +66,10 @@ def check_untried_moves(change: StackChange) -> Iterator[Finding]:
         final = change.render(move.node)
         if final and not has_static_address(final.configuration, move.new.address):
             message = f"is not set by the config of {move.node.name}, so the update stops until the node has it"
-            yield _finding(change, move, message, f"change its DHCP reservation, and reboot it ({MANUAL}#dhcp)")
+            yield _move_finding(change, move, message, f"change its DHCP reservation, and reboot it ({MANUAL}#dhcp)")
         elif not change.topology.rollout.try_timeout:
             message = f"is not tried first, because rollout.tryTimeout is 0, and could lock you out of {move.node.name}"
-            yield _finding(change, move, message, "have its console at hand")
+            yield _move_finding(change, move, message, "have its console at hand")
 
 
 def describe_moves(change: StackChange) -> Iterator[str]:
@@ -137,7 +137,7 @@ def _find_endpoint_obstacles(change: StackChange, move: Move) -> Iterator[tuple[
         yield "a move cannot share an update with this change of the endpoint", "change the endpoint separately"
 
 
-def _finding(change: StackChange, move: Move, message: str, hint: str) -> Finding:
+def _move_finding(change: StackChange, move: Move, message: str, hint: str) -> Finding:
     return Finding.at((*change.topology.place_of(move.node), "address"), move.new.address, message, hint)
 
 
@@ -168,7 +168,7 @@ def _has_static_address(change: StackChange, node: Node) -> bool:
     return any(address.ip == node.address for link in links for address in link.addresses)
 
 
-def check_certificates(change: StackChange) -> Iterator[Finding]:
+def check_gateway_certificates(change: StackChange) -> Iterator[Finding]:
     """Reject calls through an address that the nodes' certificates lack, because they could not deliver it."""
     platform = change.topology.platform
     if not platform.port_forward_mode:
@@ -186,20 +186,20 @@ def check_certificates(change: StackChange) -> Iterator[Finding]:
         )
         if platform.kind == "scaleway":
             hint = "restore it, or run this update inside the private network with platform.talosApi.open set to false"
-        yield Finding.at(("platform", "gateway", "address"), gateway, _describe(names), hint)
+        yield Finding.at(("platform", "gateway", "address"), gateway, _describe_missing_name(names), hint)
         return
     for address in floating:
         names = [old.name for old in configs if old.is_controlplane and not _has_name(old, _API_SERVER_NAMES, address)]
         if names:
             hint = "first run `up` without this change, and with the address in apiServer.certSANs"
-            yield Finding.at(("platform", "floatingAddress"), address, _describe(names), hint)
+            yield Finding.at(("platform", "floatingAddress"), address, _describe_missing_name(names), hint)
 
 
 def _has_name(applied: AppliedConfig, field: tuple[str, ...], address: object) -> bool:
     return str(address) in (applied.configuration.find(*field) or ())
 
 
-def _describe(names: list[str]) -> str:
+def _describe_missing_name(names: list[str]) -> str:
     return f"is not in the certificates of {join_names(names, limit=3)} yet, so calls through it would fail"
 
 
@@ -232,7 +232,7 @@ def check_load_balancers(change: StackChange) -> Iterator[Finding]:
     yield from merge_by_node(replace(finding, check=NODE_PORTS_CHECK) for finding in findings)
 
 
-def check_name(change: StackChange) -> Iterator[Finding]:
+def check_cluster_name(change: StackChange) -> Iterator[Finding]:
     """Warn about what a new cluster name changes on the platform.
 
     `config_impact` reports the machine config's field.

@@ -29,7 +29,7 @@ _OWN_MACHINE = ", and its machine is deleted unless the program keeps it"
 _ROLE_IS_FIXED = "a node keeps its role until it is reset"
 _HOLD_MANUAL = "docs/how-to/nodes.md#hold-a-node"
 _RESTORE_MANUAL = "docs/how-to/restore-etcd.md#restore-to-new-machines"
-_KEY = "allowSchedulingOnControlPlanes"
+_SCHEDULING = "allowSchedulingOnControlPlanes"
 
 
 def _describe_removal_steps(topology: Topology, *, voters: int | None) -> str:
@@ -262,7 +262,7 @@ def _label(node: AppliedConfig | Node) -> str:
     return f"{node.name} ({node.address})"
 
 
-def check_deployed(change: StackChange) -> Iterator[Finding]:
+def check_held_nodes_run(change: StackChange) -> Iterator[Finding]:
     """Reject holding a node that is not part of a running cluster."""
     state = change.state
     for node in change.topology.held:
@@ -270,29 +270,29 @@ def check_deployed(change: StackChange) -> Iterator[Finding]:
             hint = "remove `hold`, or leave the node's entry out until its machine is ready"
             if node.name in {*state.nodes, *state.memberships, *state.machines}:  # Without its entry, it is removed.
                 hint = "remove `hold`, and run `up` to let it join"
-            yield _at(change, node, f"cannot be applied: {node.name} has not joined the cluster", hint)
+            yield _hold_finding(change, node, f"cannot be applied: {node.name} has not joined the cluster", hint)
         elif change.platform.creates_machines and node.name not in state.machines:
             hint = "remove `hold` to create a new one; to delete the node and its volumes, also set `retire: true`"
             if change.topology.controlplanes == (node,):
                 hint = f"remove `hold`, and restore etcd from a snapshot ({_RESTORE_MANUAL})"
-            yield _at(change, node, f"cannot be applied: the VM of {node.name} is gone", hint)
+            yield _hold_finding(change, node, f"cannot be applied: the VM of {node.name} is gone", hint)
 
 
-def check_lockout(change: StackChange) -> Iterator[Finding]:
+def check_held_lockout(change: StackChange) -> Iterator[Finding]:
     """Reject the changes after which a held node could not work in the cluster."""
     for node in change.topology.held:
         if node.name in change.state.nodes:
             for step in _needs_of(change, node):
                 hint = f"make that change once {node.name} is no longer held ({_HOLD_MANUAL})"
-                yield _at(change, node, f"keeps {node.name} out of {step}, which needs it", hint)
+                yield _hold_finding(change, node, f"keeps {node.name} out of {step}, which needs it", hint)
 
 
-def check_replacements(change: StackChange, replaced: Collection[str]) -> Iterator[Finding]:
+def check_held_replacements(change: StackChange, replaced: Collection[str]) -> Iterator[Finding]:
     """Reject the replacement of a held node."""
     for node in change.topology.held:
         if node.name in replaced:
             hint = "remove `hold` to replace it, or undo the change that replaces its machine"
-            yield _at(change, node, f"leaves {node.name} as it is, but this update would replace it", hint)
+            yield _hold_finding(change, node, f"leaves {node.name} as it is, but this update would replace it", hint)
 
 
 def describe_holds(change: StackChange) -> Iterator[str]:
@@ -333,7 +333,7 @@ def _needs_of_control_plane(change: StackChange, node: Node) -> Iterator[str]:
             yield f"the firewall change for {peer.name}"
 
 
-def _at(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
+def _hold_finding(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
     if host := change.offline_hosts.get(node.name):
         problem = f"is held while its host {host} is offline, and the hold {problem}"
         keys = "another `host` and a free `vmId`" + (", and without `adopt`" if node.is_imported else "")
@@ -355,19 +355,19 @@ def check_default_scheduling(change: StackChange) -> Iterator[Finding]:
     if nodes := _changing_nodes(change):
         if is_allowed:
             message = f"is not set, so without workers, ordinary pods would start to run on {node_list(nodes)}"
-            hint = f"set `{_KEY}: true` to allow that, or false to leave the pods without a node"
+            hint = f"set `{_SCHEDULING}: true` to allow that, or false to leave the pods without a node"
         else:
             message = f"is not set, so the first worker {_describe_taint(nodes)}"
-            hint = f"set `{_KEY}: true` to keep the nodes as they are, or false to taint them"
-        yield Finding.at((_KEY,), NOTHING, message, hint)
+            hint = f"set `{_SCHEDULING}: true` to keep the nodes as they are, or false to taint them"
+        yield Finding.at((_SCHEDULING,), NOTHING, message, hint)
 
 
 def check_control_plane_scheduling(change: StackChange) -> Iterator[Finding]:
     """Warn when the user stops control plane nodes from taking ordinary pods."""
     nodes = [node for node in _changing_nodes(change) if not node.hold]
     if nodes and not change.topology.allow_scheduling_on_control_planes:
-        hint = f"to keep them as they are, set `{_KEY}: true`"
-        yield Finding.at((_KEY,), NOTHING, f"is now false, which {_describe_taint(nodes)}", hint)
+        hint = f"to keep them as they are, set `{_SCHEDULING}: true`"
+        yield Finding.at((_SCHEDULING,), NOTHING, f"is now false, which {_describe_taint(nodes)}", hint)
 
 
 def _changing_nodes(change: StackChange) -> list[Node]:

@@ -26,7 +26,7 @@ _VOTERS_FOR_A_REBOOT = 3
 """With fewer etcd members, the quorum check lets none go down until the new control planes vote."""
 
 
-def check_upgrades(change: StackChange) -> Iterator[Finding]:
+def check_two_member_upgrades(change: StackChange) -> Iterator[Finding]:
     """Reject a Talos upgrade of one of two etcd members, unless the stack accepts that etcd stops.
 
     An upgrade waits until its node is ready, so it is never a repair.
@@ -39,7 +39,7 @@ def check_upgrades(change: StackChange) -> Iterator[Finding]:
         yield Finding.at(topology.place_of_talos(nodes[0]), str(topology.talos_of(nodes[0])), message, hint)
 
 
-def check_moves(change: StackChange) -> Iterator[Finding]:
+def check_two_member_moves(change: StackChange) -> Iterator[Finding]:
     """Reject new addresses for both of two etcd members, unless the stack accepts that etcd stops.
 
     A move comes before any node joins or leaves, so the members in the state count.

@@ -55,7 +55,7 @@ _INVALID = "the service account tokens of all running pods become invalid"
 _ENDPOINT_MANUAL = "docs/how-to/networking.md#change-the-endpoint"
 
 
-def check_counters(change: StackChange) -> Iterator[Finding]:
+def check_rotation_counters(change: StackChange) -> Iterator[Finding]:
     """Reject a rotation counter that decreases, skips a number, or increases while the cluster is partly created."""
     state = change.state
     for kind, secret in KINDS.items():
@@ -163,7 +163,7 @@ def _unused(resource: str) -> str:
     return f"unused providers of {resource}"
 
 
-def describe_next_step(change: StackChange) -> Iterator[str]:
+def describe_encryption_step(change: StackChange) -> Iterator[str]:
     """Describe what the user must do after this update."""
     control_planes = _compare_providers(change)
     if any(keys.starts_encrypting for keys in control_planes):

@@ -36,7 +36,7 @@ from talos_stacks.topology.contract_raise import proven_since
 from ..runtime.messages import PlanNote, api_outage_suffix, name_list, node_list
 from .change import StackChange
 
-_KEY = ("versions", "contract")
+_CONTRACT = ("versions", "contract")
 _MANUAL = "docs/reference/talos-changes.md"
 
 
@@ -56,7 +56,7 @@ def untested_upgrades(change: StackChange) -> dict[Path, Version]:
     return upgrades
 
 
-def check_backup(change: StackChange) -> Iterator[Finding]:
+def check_untested_backup(change: StackChange) -> Iterator[Finding]:
     """Reject an upgrade to an untested version with `backup: false`, because an etcd snapshot must come first."""
     if change.topology.backup is False:
         for path, version in untested_upgrades(change).items():
@@ -64,7 +64,7 @@ def check_backup(change: StackChange) -> Iterator[Finding]:
             yield Finding.at(path, version, "is untested, so the upgrade needs an etcd snapshot first", hint)
 
 
-def check_rollback(change: StackChange) -> Iterator[Finding]:
+def check_untested_rollback(change: StackChange) -> Iterator[Finding]:
     """Warn about a rollback of control planes from an untested Talos version, whose etcd version is unknown."""
     topology = change.topology
     upgraded = (node for node in topology.controlplanes if _upgraded_minor(change, node) == NEXT_TALOS)
@@ -173,7 +173,7 @@ def _describe_difference(old: InstalledTalos, new: InstalledTalos) -> str:
     return f"{old.version} with other extensions or kernel arguments ({schematics})"
 
 
-def check_first_use(change: StackChange) -> Iterator[Finding]:
+def check_first_secure_boot(change: StackChange) -> Iterator[Finding]:
     """Reject Secure Boot on OpenStack, unless a node of the cluster already has it or `secure-boot-firmware` is
     waived."""
     topology = change.topology
@@ -206,13 +206,13 @@ def check_contract(change: StackChange) -> Iterator[Finding]:
     verb = "has" if change.topology.versions.contract_proof else "was created with"
     message = f"is not the contract that this cluster {verb} ({old})"
     if not contract.is_raise:
-        yield Finding.at(_KEY, new, f"{message}, and a contract cannot be lowered", f"restore {old}")
+        yield Finding.at(_CONTRACT, new, f"{message}, and a contract cannot be lowered", f"restore {old}")
     else:
         hint = f"restore {old}, and run `talos-stacks raise-contract`; to upgrade Talos, change only versions.talos"
-        yield Finding.at(_KEY, new, f"{message}, and a change by hand can change what the nodes do", hint)
+        yield Finding.at(_CONTRACT, new, f"{message}, and a change by hand can change what the nodes do", hint)
 
 
-def check_supported_by_nodes(change: StackChange) -> Iterator[Finding]:
+def check_contract_support(change: StackChange) -> Iterator[Finding]:
     """Reject a raised contract until every node runs a Talos version that supports it."""
     contract = _proven_raise(change)
     if contract is None:
@@ -222,10 +222,10 @@ def check_supported_by_nodes(change: StackChange) -> Iterator[Finding]:
     if behind := [node for applied, node in change.existing_nodes if _running_talos(change, applied, new) < new]:
         message = f"needs Talos {new}, which does not run on {node_list(behind)} yet"
         hint = f"undo the raise, upgrade Talos with contract {old} in a separate update, and raise it afterward"
-        yield Finding.at(_KEY, new, message, hint)
+        yield Finding.at(_CONTRACT, new, message, hint)
 
 
-def describe_raise(change: StackChange) -> Iterator[str]:
+def describe_contract_raise(change: StackChange) -> Iterator[str]:
     """Note a raise of the contract."""
     if contract := _proven_raise(change):
         yield f"contract {contract.old} to {contract.new}, as proven by `talos-stacks raise-contract`"

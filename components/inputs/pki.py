@@ -39,7 +39,7 @@ PkiInput = str | Path | pulumi.Input[Mapping[str, pulumi.Input[str]]] | None
 """The path of a folder, or the PEM text of each file by its name there, such as ``etcd/ca.key``."""
 
 # No finding shows the argument, which may be a key that was passed by mistake.
-_finding = partial(Finding.at, ("MachineSecretsArgs", "from_pki"), NOTHING)
+_pki_finding = partial(Finding.at, ("MachineSecretsArgs", "from_pki"), NOTHING)
 _UNREAD = SecretsSource(Path(), is_pki=True)
 _PKI_MANUAL = "docs/how-to/existing-pki.md"
 NO_KUBEADM = "TALOS_STACKS_NO_KUBEADM"
@@ -58,7 +58,7 @@ def read_pki(pki: PkiInput) -> SecretsSource:
     if not run_blocking(output.is_known()):
         if not pulumi.runtime.is_dry_run():
             hint = "run an update that includes the resources that provide the files"
-            return replace(_UNREAD, missing=(_finding("has unknown values, but a new cluster needs them", hint),))
+            return replace(_UNREAD, missing=(_pki_finding("has unknown values, but a new cluster needs them", hint),))
         pulumi.log.info("the PKI is not known yet, so the update validates it and checks the endpoint")
         return _UNREAD
     files = run_blocking(output.future())
@@ -69,23 +69,23 @@ def read_pki(pki: PkiInput) -> SecretsSource:
     given = {name: files[name] for name in FILES if files.get(name) is not None}
     if others := [name for name, text in given.items() if not isinstance(text, str)]:
         return _unreadable(f"has no text for {', '.join(others)}")
-    return pki_source(Path(), given, None, _finding)
+    return pki_source(Path(), given, None, _pki_finding)
 
 
 def _read_folder(folder: Path) -> SecretsSource:
     if not isdir(folder):  # noqa: PTH112 - Path.is_dir raises an error that quotes a name that is too long
         return _missing("names no folder")
     try:
-        return pki_source(folder, pki_files(folder), None, _finding)
+        return pki_source(folder, pki_files(folder), None, _pki_finding)
     except OSError as error:
         return replace(
-            _UNREAD, errors=(_finding(f"cannot read {error.filename}: {error.strerror}", limits.read_hint(error)),)
+            _UNREAD, errors=(_pki_finding(f"cannot read {error.filename}: {error.strerror}", limits.read_hint(error)),)
         )
 
 
 def _missing(problem: str) -> SecretsSource:
     """The state has the keys after the first update, so the user may delete them."""
-    finding = _finding(
+    finding = _pki_finding(
         f"{problem}, but a new cluster needs the PKI", f"provide it for the first update ({_PKI_MANUAL})"
     )
     return replace(_UNREAD, missing=(finding,))
@@ -95,7 +95,7 @@ def _unreadable(problem: str) -> SecretsSource:
     hint = (
         f"pass strings; a StackReference returns {{}} for a secret of a stack with another passphrase ({_PKI_MANUAL})"
     )
-    return replace(_UNREAD, errors=(_finding(problem, hint),))
+    return replace(_UNREAD, errors=(_pki_finding(problem, hint),))
 
 
 def kubernetes_ca(source: SecretsSource | None, deployed: DeployedState, state: StateIndex) -> KeyPair | None:

@@ -12,8 +12,7 @@ import pulumi
 from talos_stacks.core.trees import map_strings, put
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.machineconfig import PlanError, make_plan, plan
-from talos_stacks.machineconfig.checks import check_secret_values
-from talos_stacks.machineconfig.checks.new_findings import split_findings
+from talos_stacks.machineconfig.checks import check_secret_values, split_findings
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.layers import find_orphaned_patches
 from talos_stacks.machineconfig.manifests import bootstrap_objects

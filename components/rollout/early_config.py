@@ -41,9 +41,9 @@ from .context import Planner, RolloutContext, RolloutPart
 _TIMEOUT = 30.0  # seconds for a node that has just responded
 _UPGRADE_KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
 _ARGUMENTS, _USES_IMAGE = "extraKernelArgs", "grubUseUKICmdline"
-_FIELDS = (("machine", "kernel", "modules"), ("machine", "install", _ARGUMENTS), NO_KEXEC)
+_UPGRADE_FIELDS = (("machine", "kernel", "modules"), ("machine", "install", _ARGUMENTS), NO_KEXEC)
 _REGISTRY_KINDS = ("RegistryMirrorConfig", "RegistryAuthConfig", "RegistryTLSConfig", "ImageVerificationConfig")
-_SETTINGS = (("machine", "registries"), ("ImageVerificationConfig",))
+_REGISTRY_SETTINGS = (("machine", "registries"), ("ImageVerificationConfig",))
 _PREREQUISITES = (
     *(("machine", field) for field in ("env", "files", "network")),
     *((kind,) for kind in ("TrustedRootsConfig", *NETWORK_KINDS)),
@@ -153,7 +153,7 @@ def with_version_choices(current: Configuration, desired: Configuration, talos: 
 
 
 def _has_upgrade_settings(config: Configuration) -> bool:
-    return any(map(config.of_kind, _UPGRADE_KINDS)) or any(config.find(*field) for field in _FIELDS)
+    return any(map(config.of_kind, _UPGRADE_KINDS)) or any(config.find(*field) for field in _UPGRADE_FIELDS)
 
 
 def with_installer_settings(current: Configuration, desired: Configuration, arguments: Sequence[str]) -> Configuration:
@@ -224,7 +224,7 @@ class PullSettings(RolloutPart):
             return False
         running = (installed and parse_tag(installed.version)) or self._topology.talos_of(node)
         effects = effects_of_texts(applied.text, desired, running.minor)
-        own = [effect for effect in effects if is_within(effect.setting, *_SETTINGS)]
+        own = [effect for effect in effects if is_within(effect.setting, *_REGISTRY_SETTINGS)]
         needs_reboot = any(effect.impact is Impact.REBOOT for effect in own)
         return bool(own) and not needs_reboot and not any(map(_is_prerequisite, effects))
 

@@ -199,15 +199,15 @@ def disable_debug_data() -> None:
 
 async def read_stack_outputs() -> Any:
     """Return the result of ``readStackOutputs``."""
-    return await _read("pulumi:pulumi:readStackOutputs", "name")
+    return await _invoke_for_stack("pulumi:pulumi:readStackOutputs", "name")
 
 
 async def read_resource_outputs() -> Any:
     """Return the result of ``readStackResourceOutputs``."""
-    return await _read("pulumi:pulumi:readStackResourceOutputs", "stackName")
+    return await _invoke_for_stack("pulumi:pulumi:readStackResourceOutputs", "stackName")
 
 
-async def _read(function: str, argument: str) -> Any:
+async def _invoke_for_stack(function: str, argument: str) -> Any:
     """Repeat a read that coincides with a write of this update."""
     arguments = {argument: f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"}
     for pause in _PAUSES:

@@ -17,8 +17,7 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS, USE_UKI_CMDLINE
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.documents import PATCH
-from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.model import PATCH, Patch
 from talos_stacks.machineconfig.version_changes.conditions import NAMESERVERS
 from talos_stacks.machinery.releases.talos_features import has_resolver_document, uses_uki_cmdline
 from talos_stacks.topology import Node, Topology
@@ -36,12 +35,12 @@ def grub_arguments(topology: Topology, node: Node) -> tuple[str, ...]:
 
 def with_kernel_arguments(topology: Topology, node: Node, patches: tuple[Patch, ...]) -> tuple[Patch, ...]:
     """Put a patch with the arguments that the node's patches lack before them."""
-    missing = _missing(NodePatches(topology, node, patches))
+    missing = _missing_arguments(NodePatches(topology, node, patches))
     text = f"machine:\n  install:\n    extraKernelArgs: {json.dumps(missing, ensure_ascii=False)}\n"
     return (Patch(ARGUMENTS_SOURCE, text, is_built_in=True), *patches) if missing else patches
 
 
-def _missing(patches: NodePatches) -> list[str]:
+def _missing_arguments(patches: NodePatches) -> list[str]:
     arguments = grub_arguments(patches.topology, patches.node)
     lists = [entry for _, entry in patches.fields(*KERNEL_ARGUMENTS)]
     if any(entry.get(PATCH) is not None for entry in lists):

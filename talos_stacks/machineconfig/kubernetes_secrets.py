@@ -22,9 +22,8 @@ from talos_stacks.core.secrets.formats import (
 )
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig.built_in import patch_id
-from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml
-from talos_stacks.machineconfig.model import Patch, redact_finding
+from talos_stacks.machineconfig.model import Patch, parse, redact_finding
 from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets
 from talos_stacks.machineconfig.redaction import NAMES_A_KEY
 from talos_stacks.machineconfig.render import has_content

@@ -1,11 +1,15 @@
-"""The rendered patch."""
+"""The rendered patch, and its YAML 1.2 documents with kind, name and line numbers. Values are kept as written."""
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from functools import cached_property, lru_cache
 
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.findings import Finding
+from talos_stacks.machinery.documents import V1ALPHA1_KIND
+from talos_stacks.machinery.yaml.entries import PATCH, Entry, parse_entries
+from talos_stacks.machinery.yaml.load import MappingNode
 
 
 @dataclass(frozen=True)
@@ -58,3 +62,83 @@ def redact_finding(finding: Finding, message: str, patches: Iterable[Patch]) -> 
         name = secret if len(names) == 1 else "NAME"
         hint = f"give the lab an example value with `talos-stacks pulumi config set --secret {name}`"
     return replace(finding, message=message, hint=hint, value="")
+
+
+DELETE = "delete"
+
+
+@dataclass(frozen=True)
+class PatchDocument:
+    """One YAML document. If it has no kind, it belongs to the main v1alpha1 document."""
+
+    root: Entry
+    kind: str
+    name: str
+
+    @cached_property
+    def entries(self) -> tuple[Entry, ...]:
+        """Every value in the document, in text order."""
+        return tuple(self.root.walk())
+
+    @cached_property
+    def duplicate_keys(self) -> tuple[tuple[Entry, int], ...]:
+        """Every repeated map key, with the line of its first occurrence."""
+        return tuple(_duplicate_keys(self.entries))
+
+    @property
+    def is_mapping(self) -> bool:
+        """Whether the document is a mapping, as a strategic merge patch must be."""
+        return isinstance(self.root.node, MappingNode)
+
+    @property
+    def lacks_kind(self) -> bool:
+        """Whether the document has an apiVersion, but no kind to say what its other keys mean."""
+        return not self.kind and self.root.get("apiVersion") is not None
+
+    @cached_property
+    def is_main(self) -> bool:
+        """Whether the document patches the v1alpha1 ``machine`` and ``cluster`` sections."""
+        return self.is_mapping and not self.kind
+
+    @property
+    def qualified_name(self) -> str:
+        """The document's title in the config, such as ``UserVolumeConfig/data``."""
+        return "/".join(filter(None, (self.kind, self.name))) or V1ALPHA1_KIND
+
+    @property
+    def title(self) -> str:
+        """The document's name in messages, such as ``UserVolumeConfig data``."""
+        return f"{self.kind} {self.name}".strip() if self.kind else "the v1alpha1 document"
+
+
+@lru_cache(maxsize=512)
+def parse(text: str) -> tuple[PatchDocument, ...]:
+    """Return the non-empty documents in a text. Raise ConfigError with one problem if it is not valid YAML."""
+    return tuple(map(_document, parse_entries(text)))
+
+
+def _duplicate_keys(entries: Iterable[Entry]) -> Iterator[tuple[Entry, int]]:
+    for entry in entries:
+        first: dict[str | int, int] = {}
+        for child in entry.pairs if isinstance(entry.node, MappingNode) else ():
+            if child.path[-1] in first:
+                yield child, first[child.path[-1]]
+            first.setdefault(child.path[-1], child.line)
+
+
+def _document(root: Entry) -> PatchDocument:
+    kind, name = root.get("kind"), root.get("name")
+    return PatchDocument(root, kind.text if kind else "", name.text if kind and name else "")
+
+
+def deletes_document(document: PatchDocument) -> bool:
+    """Return whether a patch document deletes the whole document of its kind and name."""
+    directive = document.root.get(PATCH) if document.kind else None
+    return directive is not None and directive.text == DELETE
+
+
+def only_deletes(document: PatchDocument) -> bool:
+    """Return whether a patch document has deletions and sets nothing."""
+    header = [("apiVersion",), ("kind",), ("name",)] if document.kind else []
+    values = [entry for entry in document.entries if not (entry.pairs or entry.items or entry.path in header)]
+    return deletes_document(document) or (bool(values) and all(entry.path[-1:] == (PATCH,) for entry in values))

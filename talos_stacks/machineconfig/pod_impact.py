@@ -39,7 +39,7 @@ _SWITCHES = {
         "keep it on at least one",
     ),
 }
-_PLUGINS = ("cluster", "apiServer", "admissionControl")
+_ADMISSION_PLUGINS = ("cluster", "apiServer", "admissionControl")
 _MANIFESTS = ("cluster", "inlineManifests")
 _LEVELS = ("privileged", "baseline", "restricted")
 _ENFORCE = "pod-security.kubernetes.io/enforce"
@@ -179,10 +179,10 @@ def _find_stricter_namespaces(pair: ConfigPair) -> Iterator[PodImpact]:
 
 def _pod_security(config: Configuration) -> tuple[Path, Any]:
     """Return the field and the configuration of the admission plugin. Without one, it enforces nothing by default."""
-    for index, plugin in enumerate(as_list(config.find(*_PLUGINS))):
+    for index, plugin in enumerate(as_list(config.find(*_ADMISSION_PLUGINS))):
         if get(plugin, "name") == "PodSecurity":
-            return (*_PLUGINS, index, "configuration"), get(plugin, "configuration")
-    return _PLUGINS, None
+            return (*_ADMISSION_PLUGINS, index, "configuration"), get(plugin, "configuration")
+    return _ADMISSION_PLUGINS, None
 
 
 def _strictness(level: object) -> int:

@@ -30,7 +30,7 @@ from talos_stacks.core.secrets.formats import (
     may_have_secret,
 )
 from talos_stacks.core.secrets.masking import contains_secret
-from talos_stacks.machineconfig.documents import PatchDocument, parse
+from talos_stacks.machineconfig.model import PatchDocument, parse
 from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import (
     child_type_of,

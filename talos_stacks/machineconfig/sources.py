@@ -33,7 +33,7 @@ _READS_ANY_KEY = re.compile(
 )
 """Template code that reads a ``data`` mapping without naming a key."""
 _LISTED_FILES = 3
-_HINT = "remove files or make them smaller, and install large manifests after the cluster is up"
+_SIZE_HINT = "remove files or make them smaller, and install large manifests after the cluster is up"
 
 
 class Sources:
@@ -282,7 +282,7 @@ class TotalSize:
             f"{self._subject} reach {self._total / 2**20:.1f} MiB in total, over the limit of {self._limit >> 20} MiB;"
             f" the largest files: {files}"
         )
-        raise TotalSizeError([Finding(Location(project_path(largest[0][0])), message, _HINT)])
+        raise TotalSizeError([Finding(Location(project_path(largest[0][0])), message, _SIZE_HINT)])
 
 
 def require_file_sizes(topology: Topology, sources: Sources) -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Finding, Location, Path
 from talos_stacks.machineconfig import Patch, Plan
-from talos_stacks.machineconfig.documents import PatchDocument, parse
+from talos_stacks.machineconfig.model import PatchDocument, parse
 from talos_stacks.machineconfig.paths import setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import secrets_in
 from talos_stacks.machineconfig.redaction import looks_secret

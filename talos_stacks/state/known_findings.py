@@ -13,12 +13,19 @@ from talos_stacks.core import tokens
 from talos_stacks.core.secrets.masking import MIN_LENGTH
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks import FINAL_CHECKS, SCOPES, STACK_CHECKS, firewall, manifests, secrets
-from talos_stacks.machineconfig.checks.new_findings import finding_key
+from talos_stacks.machineconfig.checks import (
+    FINAL_CHECKS,
+    SCOPES,
+    STACK_CHECKS,
+    finding_key,
+    firewall,
+    manifests,
+    secrets,
+)
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.documents import PatchDocument, parse
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.kubernetes_secrets import listed_objects
+from talos_stacks.machineconfig.model import PatchDocument, parse
 from talos_stacks.machineconfig.placeholder import has_placeholder, with_markers
 from talos_stacks.machineconfig.redaction import find_plaintext_secrets
 from talos_stacks.machineconfig.schematic import FactoryInstaller

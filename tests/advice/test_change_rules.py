@@ -9,7 +9,7 @@ from functools import cache
 import pytest
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.disks import check_ephemeral_disk
-from talos_stacks.components.changes.nodes import check_replacements
+from talos_stacks.components.changes.nodes import check_held_replacements
 
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
@@ -259,7 +259,7 @@ def test_var_moves_with_a_replacement_that_leaves_a_control_plane(name):
     stack.prepare_removal(str(finding))
     stack.node(name)["ephemeral"] = {"size": 20}
     change, replaced = stack.change(), arguments_of(str(finding), "replace")[1:]
-    assert [*errors(change), *check_ephemeral_disk(change, replaced), *check_replacements(change, replaced)] == []
+    assert [*errors(change), *check_ephemeral_disk(change, replaced), *check_held_replacements(change, replaced)] == []
     assert replaced == [name] and {node.name for node in change.topology.controlplanes} - {name}
 
 

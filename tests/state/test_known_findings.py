@@ -6,8 +6,7 @@ import pytest
 
 from talos_stacks.core import tokens
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks import SCOPES
-from talos_stacks.machineconfig.checks.new_findings import split_findings
+from talos_stacks.machineconfig.checks import SCOPES, split_findings
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState

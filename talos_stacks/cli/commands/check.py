@@ -30,8 +30,7 @@ from talos_stacks.core.console.terminal import colorize, print_json, print_resul
 from talos_stacks.engine.stack_file import IN_PROGRAM, StackFile, read
 from talos_stacks.findings import Finding, Location, format_path, join_names, plural
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks import CHECKS
-from talos_stacks.machineconfig.checks.new_findings import by_node, finding_key, split_findings
+from talos_stacks.machineconfig.checks import CHECKS, by_node, finding_key, split_findings
 from talos_stacks.migration.validation import validate_stack
 from talos_stacks.project import ignored_stack_files, revisions
 from talos_stacks.topology import stackfile

@@ -4,6 +4,7 @@ To add a check, write a function that yields findings and register it with an id
 paragraph of its docstring is the summary that users see in the list of checks.
 """
 
+import hashlib
 import inspect
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -180,7 +181,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("floating-endpoint", final.check_floating_endpoint, warning=True),
     Check("message-size", final.check_message_size),
     Check("tpm-key", secrets.check_tpm_keys),
-    Check(boot_image.ID, boot_image.check_firmware, warning=True),
+    Check(boot_image.SECURE_BOOT_FIRMWARE, boot_image.check_firmware, warning=True),
     Check("kms-only", secrets.check_kms_only, warning=True),
     Check("bus-path", disks.check_bus_paths, warning=True, ignores_placeholders=True),
     Check("kubeadm-encryption", secrets.check_kubeadm_encryption, warning=True),
@@ -269,9 +270,9 @@ STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
     Check("disk-twice", disks.check_shared_disks, scope="node"),
     Check(takeover.UNLIKE_PEERS, takeover.check_setup_of_peers, warning=True),
-    Check(cni.PORTS, cni.check_ports, scope="cluster"),
-    Check(cni.POD_NETWORK, cni.check_pod_network, warning=True),
-    Check(cni.DNS, cni.check_dns, warning=True),
+    Check(cni.PORTS, cni.check_cilium_ports, scope="cluster"),
+    Check(cni.POD_NETWORK, cni.check_cilium_pod_network, warning=True),
+    Check(cni.DNS, cni.check_cilium_dns, warning=True),
 )
 """Checks that compare the final configs of all nodes."""
 
@@ -433,3 +434,29 @@ def check_secret_values(topology: Topology, patches: Mapping[str, Sequence[Patch
     all_patches = [patch for node_patches in patches.values() for patch in node_patches]
     redacted = (redact_finding(error, message, all_patches) for error in causes)
     return sorted(redacted, key=str)  # The checks follow the order of map keys, which would reveal a secret one.
+
+
+def finding_key(finding: Finding) -> str:
+    """Identify a finding about at most one node, whichever file causes it. The key reveals no value."""
+    nodes = finding.location.nodes if SCOPES.get(finding.check) == "node" else ()
+    return hashlib.sha256(" ".join((finding.check, *nodes, finding.message)).encode()).hexdigest()[:16]
+
+
+def split_findings(
+    findings: Iterable[Finding], is_known: Callable[[Finding], bool]
+) -> tuple[list[Finding], list[Finding]]:
+    """Return the errors, which are the new findings that block, and the warnings. ``is_known`` gets one node's."""
+    errors: list[Finding] = []
+    warnings: list[Finding] = []
+    for finding in findings:
+        new = [part for part in by_node(finding) if finding.blocks_if_new and not is_known(part)]
+        errors += merge_by_node(new)
+        if not new:
+            warnings.append(finding)
+    return errors, warnings
+
+
+def by_node(finding: Finding) -> list[Finding]:
+    """Return a finding once for each of its nodes, or as it is if it has none."""
+    location = finding.location
+    return [replace(finding, location=replace(location, nodes=(name,))) for name in location.nodes] or [finding]

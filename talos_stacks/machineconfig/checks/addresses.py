@@ -47,17 +47,17 @@ def check_address_source(final: FinalConfig) -> Iterator[Finding]:
     """Reject a config that turns Talos's default DHCP off and gives the node its address in no other way."""
     loss = _loss(final)
     if loss and loss.is_certain and not _has_platform_network(final):
-        yield _finding(final, loss, f"and nothing else gives the node {final.node.address}")
+        yield _loss_finding(final, loss, f"and nothing else gives the node {final.node.address}")
 
 
 def check_doubtful_address_source(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a config turns default DHCP off on a link that may hold the node's address, and does not replace it."""
     loss = _loss(final)
     if loss and (not loss.is_certain or _has_platform_network(final)):
-        yield _finding(final, loss, f"so the node may lose {final.node.address}")
+        yield _loss_finding(final, loss, f"so the node may lose {final.node.address}")
 
 
-def _finding(final: FinalConfig, loss: _Loss, consequence: str) -> Finding:
+def _loss_finding(final: FinalConfig, loss: _Loss, consequence: str) -> Finding:
     dhcp = "dhcp: true" if loss.title == MAIN else "a DHCPv4Config"
     hint = f"give the node's link its address or {dhcp}"
     if not (final.node.custom_links or final.facts.link):

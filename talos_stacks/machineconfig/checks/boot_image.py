@@ -50,7 +50,7 @@ _NEEDS_MODULE = {
     "zfs": ("zfs",),
 }
 """Kernel modules that nothing loads by itself, and the extensions whose service waits for their device or driver."""
-ID = "secure-boot-firmware"
+SECURE_BOOT_FIRMWARE = "secure-boot-firmware"
 
 
 def check_release_defects(final: FinalConfig) -> Iterator[Finding]:
@@ -147,4 +147,4 @@ def check_firmware(final: FinalConfig) -> Iterator[Finding]:
             " no keys (docs/reference/openstack.md#secure-boot)"
         )
         finding = Finding.at(("images", node.image, "secureBoot"), True, message, hint)
-        yield replace(finding, location=replace(finding.location, nodes=(node.name,)), check=ID)
+        yield replace(finding, location=replace(finding.location, nodes=(node.name,)), check=SECURE_BOOT_FIRMWARE)

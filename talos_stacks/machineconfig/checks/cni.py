@@ -19,7 +19,7 @@ from talos_stacks.topology import Topology
 MANUAL = "docs/reference/networking.md#cilium"
 _HOST_DNS = ("machine", "features", "hostDNS")
 PORTS, POD_NETWORK, DNS = "cilium-ports", "cilium-pod-network", "cilium-dns"
-_MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
+_SECOND_CNI_MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"
 
 
 @dataclass(frozen=True)
@@ -146,17 +146,17 @@ COMPARISONS: dict[str, Comparison] = {
 """By check id. `doctor` runs them with the settings of the running cluster."""
 
 
-def check_ports(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+def check_cilium_ports(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     """Reject rules that block the traffic between nodes that Cilium needs, and warn about its other ports."""
     return _compare(finals, COMPARISONS[PORTS])
 
 
-def check_pod_network(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+def check_cilium_pod_network(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     """Warn when Cilium's pod addresses or its native routing do not fit the stack's pod subnets or its platform."""
     return _compare(finals, COMPARISONS[POD_NETWORK])
 
 
-def check_dns(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+def check_cilium_dns(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     """Warn when Cilium's BPF host routing keeps CoreDNS from Talos's resolver."""
     return _compare(finals, COMPARISONS[DNS])
 
@@ -197,9 +197,9 @@ def check_second_cni(final: FinalConfig) -> Iterator[Finding]:
         if part.cni not in ("", cni):
             message = f"installs {part.cni} beside {cni}, and pods of different CNIs may not reach each other"
             fix = "set `network.cni: none`" if cni == FLANNEL else "remove one of them"
-            finding = final.finding(message, f"{fix} ({_MANUAL})", path=part.path)
+            finding = final.finding(message, f"{fix} ({_SECOND_CNI_MANUAL})", path=part.path)
             yield replace(finding, is_guess=is_cni_change_waived(final.topology))
         if part.service_proxy not in ("", service_proxy):
             message = f"runs {part.service_proxy} beside {service_proxy}, so both forward the traffic of Services"
             fix = "set `network.kubeProxy: false`" if service_proxy == KUBE_PROXY else "remove one of them"
-            yield replace(final.finding(message, f"{fix} ({_MANUAL})", path=part.path), is_guess=True)
+            yield replace(final.finding(message, f"{fix} ({_SECOND_CNI_MANUAL})", path=part.path), is_guess=True)

@@ -9,10 +9,10 @@ from talos_stacks.findings import Finding, Path, format_path, join_names
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.contracts.parts import kept_kinds, part_of
-from talos_stacks.machineconfig.documents import PATCH, Entry, deletes_document, only_deletes
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, is_imported_patch
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY, LINK_KINDS
+from talos_stacks.machineconfig.model import PATCH, Entry, deletes_document, only_deletes
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS, conflicting_fields
@@ -43,7 +43,7 @@ MOVED = tuple(
 _STACK_KEYS: Mapping[Path, str] = {
     row.path: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key
 }
-_KINDS = frozenset(move.kind for move in MOVED)
+_MOVED_KINDS = frozenset(move.kind for move in MOVED)
 _GENERATED_KINDS = {move.kind for move in FIELD_MAPPINGS} - OPTIONAL_KINDS | {"ResolverConfig"}
 _HOST_DNS = ("machine", "features", "hostDNS")
 _REPLACED = tuple(row for row in MOVED_FIELDS if row.kind and row.convert != "drop" and PATCH not in row.path)
@@ -205,7 +205,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
                         yield node_patches.finding(part, entry, message, _with_layer(hint, part))
     elif uses_documents(node_patches.topology.talos_of(node_patches.node)):  # otherwise, see unknown-kind
         has_own_encryption = node_patches.topology.api_server.encryption == "custom"
-        kinds = _KINDS - {ENCRYPTION_KIND} if has_own_encryption else _KINDS
+        kinds = _MOVED_KINDS - {ENCRYPTION_KIND} if has_own_encryption else _MOVED_KINDS
         for part in node_patches.parts:
             kind = part.document.kind
             for entry in part.document.root.keys if kind in kinds else ():

@@ -8,9 +8,9 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, KIND_BY_INTERFACE_KEY
+from talos_stacks.machineconfig.model import Entry
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.templates.context import NodeFacts

@@ -7,8 +7,8 @@ from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
-from talos_stacks.machineconfig.documents import PATCH, Entry
 from talos_stacks.machineconfig.layers import layer_folders
+from talos_stacks.machineconfig.model import PATCH, Entry
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.releases.talos_features import (

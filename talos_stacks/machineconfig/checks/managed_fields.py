@@ -13,9 +13,9 @@ from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD, has_wide_waiver
 from talos_stacks.machineconfig.contracts.parts import part_of
-from talos_stacks.machineconfig.documents import Entry, deletes_document
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.impact import IMAGES
+from talos_stacks.machineconfig.model import Entry, deletes_document
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts

@@ -6,9 +6,9 @@ from functools import lru_cache
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.kubernetes_secrets import has_secret, listed_objects
+from talos_stacks.machineconfig.model import Entry, parse
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode

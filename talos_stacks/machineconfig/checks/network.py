@@ -12,9 +12,9 @@ from talos_stacks.machineconfig.checks.interfaces import (
     vlan_id_of,
 )
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.documents import PATCH, Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.model import PATCH, Entry
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machineconfig.version_changes.conditions import SEARCH_DOMAINS
 from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS

@@ -5,8 +5,7 @@ from dataclasses import dataclass, field
 from functools import cache, cached_property, lru_cache
 
 from talos_stacks.findings import Finding, Location
-from talos_stacks.machineconfig.documents import Entry, PatchDocument, deletes_document, parse
-from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.model import Entry, Patch, PatchDocument, deletes_document, parse
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import is_marker, with_markers
 from talos_stacks.machineconfig.redaction import looks_secret

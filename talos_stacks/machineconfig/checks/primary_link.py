@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.checks.interfaces import (
 )
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.model import Entry
 from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.topology import Link
 from talos_stacks.topology.links import DEFAULT_MTU, vlan_name

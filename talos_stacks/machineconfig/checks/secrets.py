@@ -7,9 +7,9 @@ from functools import lru_cache
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.config_images import kubernetes_images
-from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.final_config import FinalConfig, sizing_bundle
 from talos_stacks.machineconfig.layers import MANIFESTS
+from talos_stacks.machineconfig.model import Entry, parse
 from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import (
@@ -26,7 +26,7 @@ from talos_stacks.topology import tpm_error
 IN_PLAINTEXT, MARKER = "secret-in-clear", "secret-marker"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
-_KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
+_VOLUME_KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _V1ALPHA1_VOLUMES = ("machine", "systemDiskEncryption", "*")
 _TPM_KEYS = ("keys", "*", "tpm")
 _SECRETBOX_KEY = ("cluster", "secretboxEncryptionSecret")
@@ -127,7 +127,7 @@ def check_tpm_keys(final: FinalConfig) -> Iterator[Finding]:
     if problem := tpm_error(final.topology, final.node):
         for title, path, _ in (
             *final.all_at(*_V1ALPHA1_VOLUMES, *_TPM_KEYS),
-            *final.all_at("encryption", *_TPM_KEYS, kinds=_KINDS),
+            *final.all_at("encryption", *_TPM_KEYS, kinds=_VOLUME_KINDS),
         ):
             yield final.finding(*problem, title=title, path=path)
 

@@ -9,10 +9,9 @@ from functools import lru_cache
 from talos_stacks.findings import Finding, Location, Path, format_path, nearest
 from talos_stacks.machineconfig.checks.contract_format import CONFLICTING_FIELDS, fields_replaced_by
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.documents import DELETE, PATCH, Entry, PatchDocument, parse
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.link_settings import INTERFACES
-from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.model import DELETE, PATCH, Entry, Patch, PatchDocument, parse
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.decode import DecodeState, decode

@@ -91,7 +91,7 @@ def _about_links(final: FinalConfig, peer: Node, patches: Sequence[Patch]) -> Fi
     if any(file.startswith("patches/node/") for file in _link_files(final.topology, peer, patches)):
         hint += f", and copy the links in patches/node/{peer.name}/"
     message = f"{node.name} does not get the network links that its peers have from patches"
-    return _finding(final, message, f"{hint}; if it differs on purpose, set customLinks: false")
+    return _peer_finding(final, message, f"{hint}; if it differs on purpose, set customLinks: false")
 
 
 def _about_patches(final: FinalConfig, peers: Sequence[Node], patches: Sequence[Sequence[Patch]]) -> Iterator[Finding]:
@@ -114,9 +114,9 @@ def _about_patches(final: FinalConfig, peers: Sequence[Node], patches: Sequence[
     if keys:
         fix = f"give it its own {join_names(keys)}; if a patch selects nodes by name, add it to that patch's first line"
     message = f"{node.name} lacks imported patches that all its peers have, such as {join_names(missing)}"
-    yield _finding(final, message, f"{fix}; if it differs on purpose, waive this check for it")
+    yield _peer_finding(final, message, f"{fix}; if it differs on purpose, waive this check for it")
 
 
-def _finding(final: FinalConfig, message: str, hint: str) -> Finding:
+def _peer_finding(final: FinalConfig, message: str, hint: str) -> Finding:
     finding = Finding.at(final.topology.place_of(final.node), NOTHING, message, hint)
     return replace(finding, location=replace(finding.location, nodes=(final.node.name,)))

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
-from talos_stacks.machineconfig.documents import deletes_document
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.model import deletes_document
 from talos_stacks.machineconfig.talos_access import ACCESS_SOURCE, API_ACCESS, AUDIT
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.talos_access import MANUAL, NAMESPACE

@@ -9,9 +9,8 @@ from typing import Any
 from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.structure import struct_of, typed_entries, without_deletions
-from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.model import Entry, Patch, parse
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves, value_at, values_by_title
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.contract import DEFAULT_RELEASE

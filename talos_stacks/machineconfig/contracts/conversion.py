@@ -16,8 +16,8 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.disk_settings import cel_comparison, install_expression
-from talos_stacks.machineconfig.documents import PATCH
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
+from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField

@@ -5,8 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from talos_stacks.machineconfig.built_in import is_built_in_path
-from talos_stacks.machineconfig.documents import parse
-from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.model import Patch, parse
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node, Topology
 

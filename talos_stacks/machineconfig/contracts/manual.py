@@ -8,8 +8,8 @@ from typing import Any
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path, format_path, join_names
 from talos_stacks.machineconfig.contracts.conversion import Move, is_unique_selector
-from talos_stacks.machineconfig.documents import PATCH
 from talos_stacks.machineconfig.link_settings import INTERFACES
+from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import all_at, leaves
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery.base import base_documents

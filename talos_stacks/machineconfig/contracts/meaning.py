@@ -22,8 +22,8 @@ from talos_stacks.machineconfig.contracts.conversion import (
     without_sources,
 )
 from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
-from talos_stacks.machineconfig.documents import PATCH
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
+from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machinery.base import AUDIT_POLICY, default_pod_network
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS

@@ -9,7 +9,7 @@ from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.conversion import Move, Put, convert, put_into
 from talos_stacks.machineconfig.contracts.manual import ManualStep, is_rejected, manual_steps
 from talos_stacks.machineconfig.contracts.parts import part_of
-from talos_stacks.machineconfig.documents import PATCH
+from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import leaves, value_at
 from talos_stacks.machineconfig.render import has_content
 from talos_stacks.machinery import ConfigError

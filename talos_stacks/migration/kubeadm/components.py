@@ -9,7 +9,7 @@ from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.releases.talos_features import accepts_argument_lists
 from talos_stacks.migration.kubeadm.configuration import SECTIONS, Argument, Variable, Volume
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder, holds_secret
-from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings
+from talos_stacks.migration.kubeadm.static_pods import EffectiveSettings
 
 FlagHandlers = Mapping[str, Callable[[tuple[Argument, ...]], object]]
 """Handlers for the flags that cannot simply be copied, by flag name."""

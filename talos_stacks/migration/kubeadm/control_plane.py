@@ -19,10 +19,9 @@ from talos_stacks.migration.kubeadm.conversion_report import (
     OVERLAP,
     ConversionBuilder,
 )
-from talos_stacks.migration.kubeadm.effective_args import MACHINE_ADDRESS, METRICS_FLAG, default_arguments
 from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.migration.kubeadm.static_pods import is_local_proxy
+from talos_stacks.migration.kubeadm.static_pods import MACHINE_ADDRESS, METRICS_FLAG, default_arguments, is_local_proxy
 from talos_stacks.migration.yaml_writer import Expression, literal
 
 _OIDC = {

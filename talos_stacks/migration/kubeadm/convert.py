@@ -11,7 +11,7 @@ from talos_stacks.clients.kubernetes.nodes import REGION_LABEL, ZONE_LABEL
 from talos_stacks.findings import Finding
 from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.addons import convert_addons, convert_storage
+from talos_stacks.migration.kubeadm.addons import convert_addons, convert_kube_vip, convert_storage
 from talos_stacks.migration.kubeadm.cluster import convert_cluster
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.control_plane import (
@@ -20,7 +20,6 @@ from talos_stacks.migration.kubeadm.control_plane import (
     convert_control_plane,
 )
 from talos_stacks.migration.kubeadm.conversion_report import NODES, ConversionBuilder, ReportLine, Waived
-from talos_stacks.migration.kubeadm.kube_vip import convert_kube_vip
 from talos_stacks.migration.kubeadm.kubelet import convert_kubelet, convert_pod_defaults
 from talos_stacks.migration.kubeadm.nodes import convert_nodes, kubeadm_node_objects, labels_of, server_of
 from talos_stacks.migration.kubeadm.objects import Object

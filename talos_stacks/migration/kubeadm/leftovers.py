@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.machines import GROUPS, TYPE, token_fields
+from talos_stacks.migration.kubeadm.preflight.machines import BOOTSTRAP_TYPE, TOKEN_GROUPS, token_fields
 
 _SYSTEM, _PUBLIC = "/api/v1/namespaces/kube-system", "/api/v1/namespaces/kube-public"
 _RBAC = "/apis/rbac.authorization.k8s.io/v1"
@@ -75,7 +75,9 @@ class Leftovers:
     @cached_property
     def uses_kubeadm_token(self) -> bool:
         """Whether nodes join with a token in kubeadm's group."""
-        return any(GROUPS[0] in _token_fields(secret).get("auth-extra-groups", "") for secret in self._join_tokens)
+        return any(
+            TOKEN_GROUPS[0] in _token_fields(secret).get("auth-extra-groups", "") for secret in self._join_tokens
+        )
 
     @property
     def has_token(self) -> bool:
@@ -114,7 +116,7 @@ class Leftovers:
     def _is_leftover(self, path: str, item: Mapping[str, Any]) -> bool:
         if path == NODES:
             return _runs_other_os(item) and self._is_gone(item)
-        if item.get("type") == TYPE:
+        if item.get("type") == BOOTSTRAP_TYPE:
             return item not in self._join_tokens and _is_kubeadm_token(_token_fields(item))
         if _name(item) == SAVED_LABELS:
             return True
@@ -139,7 +141,7 @@ class Leftovers:
 
 def _is_kubeadm_token(token: Mapping[str, str]) -> bool:
     """Recognize a kubeadm token by its group or description. Other tools, such as autoscalers, create tokens too."""
-    return GROUPS[0] in token.get("auth-extra-groups", "") or "kubeadm" in token.get("description", "")
+    return TOKEN_GROUPS[0] in token.get("auth-extra-groups", "") or "kubeadm" in token.get("description", "")
 
 
 def _runs_other_os(node: Mapping[str, Any]) -> bool:

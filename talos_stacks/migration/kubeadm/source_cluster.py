@@ -8,9 +8,8 @@ from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
-from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings, effective_settings
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.static_pods import other_pods, static_pods
+from talos_stacks.migration.kubeadm.static_pods import EffectiveSettings, effective_settings, other_pods, static_pods
 
 _OTHER_DISTRIBUTIONS = {"+k3s": "k3s", "+rke2": "RKE2"}
 

@@ -15,12 +15,10 @@ from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machinery import Bundle, generate_configuration
-from talos_stacks.migration.talos.bindings import Bindings
 from talos_stacks.migration.talos.derive_patches import DISKS, difference
-from talos_stacks.migration.talos.levels import with_ignored_settings
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.node_templates import NodeData
-from talos_stacks.migration.talos.sharing import STEPS, Needs, Sharing
+from talos_stacks.migration.talos.node_templates import Bindings, NodeData
+from talos_stacks.migration.talos.sharing import STEPS, Needs, Sharing, with_ignored_settings
 from talos_stacks.migration.talos.topics import ALL, GENERAL, WITHOUT, Placed, Scope, split_by_topic
 from talos_stacks.migration.talos.units import Key, Share, units_of
 from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector

@@ -19,8 +19,8 @@ from talos_stacks.machineconfig.contracts.manual import ManualStep
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, as_plain, as_template, rewrite_patch
 from talos_stacks.machineconfig.contracts.whole_config import carry_over, unconverted_fields
 from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.final_config import generate_args
+from talos_stacks.machineconfig.model import parse
 from talos_stacks.machineconfig.paths import Documents, leaves
 from talos_stacks.machineconfig.placeholder import (
     has_placeholder,
@@ -37,9 +37,8 @@ from talos_stacks.machinery import ConfigError, generate_configuration, parse_co
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.yaml.emit import dump
-from talos_stacks.migration.talos.bindings import VARIABLES
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.node_templates import INCLUSION, NODE_VARIABLES
+from talos_stacks.migration.talos.node_templates import INCLUSION, NODE_VARIABLES, VARIABLES
 from talos_stacks.migration.talos.patch_files import PatchFiles
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.talos.topics import CLEARED, is_scope_condition

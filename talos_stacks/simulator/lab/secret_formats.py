@@ -18,9 +18,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.checks import check_secret_values
-from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.final_config import with_samples
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
+from talos_stacks.machineconfig.model import parse
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets, secrets_in, with_markers
 from talos_stacks.machineconfig.plan import unchecked_plan

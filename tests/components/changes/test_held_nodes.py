@@ -2,7 +2,7 @@
 
 import pytest
 from talos_stacks.components.changes.analysis import ERRORS, analyze
-from talos_stacks.components.changes.nodes import check_replacements
+from talos_stacks.components.changes.nodes import check_held_replacements
 
 from talos_stacks.machineconfig import PlanError
 from tests.components.changes.support import change_of, lab_plan, versions
@@ -50,7 +50,7 @@ def test_node_that_has_not_joined_cannot_be_held():
 
 
 def test_held_node_is_neither_replaced_nor_retired():
-    (error,) = check_replacements(change_of(holding(WORKER)), ["lab-worker-01", "lab-worker-02"])
+    (error,) = check_held_replacements(change_of(holding(WORKER)), ["lab-worker-01", "lab-worker-02"])
     assert "leaves lab-worker-01 as it is" in str(error)
     with pytest.raises(PlanError, match="contradicts `retire: true`"):
         lab_plan(lambda cluster: cluster["nodes"][WORKER].update(hold=True, retire=True))

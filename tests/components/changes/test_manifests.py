@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
-from talos_stacks.components.changes.config_impact import _report, _report_secrets
+from talos_stacks.components.changes.config_impact import _report_manifests, _report_secrets
 
 from tests.versions import TALOS
 
@@ -20,7 +20,7 @@ def logged(monkeypatch):
 
 async def report(old, new, old_talos=TALOS, **outputs):
     old_inputs, new_inputs = {"talos": old_talos, "manifests": old}, {"talos": TALOS, "manifests": new}
-    await _report(SimpleNamespace(old_inputs=old_inputs, new_inputs=new_inputs, old_outputs=outputs))
+    await _report_manifests(SimpleNamespace(old_inputs=old_inputs, new_inputs=new_inputs, old_outputs=outputs))
 
 
 async def test_preview_lists_changed_manifests_and_pruned_objects(logged):
@@ -51,7 +51,7 @@ async def test_handover_is_not_reported_as_a_deletion(logged):
     secret = '[{"kind": "Secret", "metadata": {"name": "key"}}]'
     old = {"talos": TALOS, "manifests": {"a": CONFIG_MAP}, "secrets": ["default/key"]}
     new = {"talos": TALOS, "manifests": {}, "released": {"a": secret}}
-    await _report(SimpleNamespace(old_inputs=old, new_inputs=new, old_outputs=old))
+    await _report_manifests(SimpleNamespace(old_inputs=old, new_inputs=new, old_outputs=old))
     assert logged == ["manifest a: leaves the machine config; its objects stay in Kubernetes as they are"]
 
 
@@ -66,7 +66,7 @@ async def test_first_sync_warns_only_in_a_running_cluster(monkeypatch):
     monkeypatch.setattr("pulumi.log.warn", warnings.append)
     for is_bootstrapped in (True, False):
         inputs = {"living": is_bootstrapped, "manifests": {"a": CONFIG_MAP}}
-        await _report(SimpleNamespace(old_inputs=None, new_inputs=inputs, old_outputs=None))
+        await _report_manifests(SimpleNamespace(old_inputs=None, new_inputs=inputs, old_outputs=None))
     (warning,) = warnings
     assert "for the first time: changes that Talos never applied are applied now" in warning
 
@@ -84,7 +84,7 @@ async def test_pruning_beside_a_held_control_plane_gets_a_warning(logged, monkey
     warnings = []
     monkeypatch.setattr("pulumi.log.warn", warnings.append)
     old = {"talos": TALOS, "settings": "default", "manifests": {"a": CONFIG_MAP}}
-    await _report(SimpleNamespace(old_inputs=old, new_inputs=old | change, old_outputs=old), held)
+    await _report_manifests(SimpleNamespace(old_inputs=old, new_inputs=old | change, old_outputs=old), held)
     assert [warning.startswith("cp3: a held control plane keeps") for warning in warnings] == [True] * warns
 
 

@@ -48,8 +48,10 @@ class Steps:
         }
         self.config = ""
         memory.add(first["name"], first["role"], first["address"])
-        self.token = {"usage-bootstrap-authentication": "true", "auth-extra-groups": ",".join(token.GROUPS)}
-        self.lists = {"secrets": [{"metadata": {"name": "token"}, "type": token.TYPE, "stringData": self.token}]}
+        self.token = {"usage-bootstrap-authentication": "true", "auth-extra-groups": ",".join(token.TOKEN_GROUPS)}
+        self.lists = {
+            "secrets": [{"metadata": {"name": "token"}, "type": token.BOOTSTRAP_TYPE, "stringData": self.token}]
+        }
         for path in LISTS:
             memory.handlers[f"GET {path}"] = self._list
         self.set_version(KUBERNETES)

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from talos_stacks.migration.kubeadm.preflight.machines import GROUPS, TYPE
+from talos_stacks.migration.kubeadm.preflight.machines import BOOTSTRAP_TYPE, TOKEN_GROUPS
 from tests.migration.kubeadm.clusters import configuration
 
 ID = "8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c"
@@ -52,11 +52,15 @@ def openstack_cluster(etcd_flag: str = "--snapshot-count=10000") -> dict[str, st
     objects: list[dict[str, Any]] = [cloud_node(name, number) for name, number in machines.items()]
     objects += (_etcd(name, etcd_flag.replace("ADDRESS", f"10.30.0.{number}")) for name, number in masters.items())
     cloud_conf = f'[Global]\nauth-url="{AUTH_URL}"\napplication-credential-secret=hush\n'
-    token = {"token-id": "abcdef", "usage-bootstrap-authentication": "true", "auth-extra-groups": ",".join(GROUPS)}
+    token = {
+        "token-id": "abcdef",
+        "usage-bootstrap-authentication": "true",
+        "auth-extra-groups": ",".join(TOKEN_GROUPS),
+    }
     objects += [
         SERVICE,
         {"kind": "Secret", "data": {"cloud.conf": base64.b64encode(cloud_conf.encode()).decode()}},
-        {"kind": "Secret", "type": TYPE, "stringData": token},
+        {"kind": "Secret", "type": BOOTSTRAP_TYPE, "stringData": token},
         *({"kind": f"{kind}List"} for kind in ("DaemonSet", "PodDisruptionBudget", "PersistentVolume")),
     ]
     reaches = {f"10.30.0.{number}:{port}": "open" for number in (*machines.values(), 30) for port in _PORTS}

@@ -28,7 +28,7 @@ from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, provide
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.pem import convert_key, read_key
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
-from talos_stacks.migration.kubeadm.preflight.machines import TYPE
+from talos_stacks.migration.kubeadm.preflight.machines import BOOTSTRAP_TYPE
 
 _KEYS: Mapping[str, str] = {
     "k8s": "the Kubernetes CA key",
@@ -165,7 +165,7 @@ async def _list_objects(api: Client, path: str) -> list[dict[str, Any]]:
     if path != TOKENS:
         return list((await api.get(path))["items"])
     # Read only kubeadm's own Secrets.
-    selectors = (f"type={TYPE}", "metadata.name=kubeadm-certs")
+    selectors = (f"type={BOOTSTRAP_TYPE}", "metadata.name=kubeadm-certs")
     return [item for selector in selectors for item in (await api.get(path, fieldSelector=selector))["items"]]
 
 

@@ -16,7 +16,7 @@ from talos_stacks.findings import join_names, plural, show
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.contracts.patch_rewrite import condition
 from talos_stacks.machineconfig.contracts.proof import Difference
-from talos_stacks.machineconfig.documents import PATCH, parse
+from talos_stacks.machineconfig.model import PATCH, parse
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import find_plaintext_secrets, is_hidden, is_machine_secret

@@ -10,9 +10,9 @@ from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.machinery.values import get
+from talos_stacks.migration.kubeadm.addons import LINK_HINT, KubeVip, find_kube_vip
 from talos_stacks.migration.kubeadm.cluster import convert_endpoint, is_loopback
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
-from talos_stacks.migration.kubeadm.kube_vip import LINK_HINT, KubeVip, find_kube_vip
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning

@@ -57,18 +57,21 @@ CHECKS: Mapping[str, Check] = {
     "nodes": Check(machines.check_nodes, "all Nodes of the cluster are known and reachable"),
     "cluster-api": Check(machines.check_cluster_api, "Cluster API does not manage the machines"),
     "settings": Check(
-        control_plane.check_supported, "Talos supports the settings in the ClusterConfiguration and static pods"
+        control_plane.check_supported_settings,
+        "Talos supports the settings in the ClusterConfiguration and static pods",
     ),
     "networks": Check(
         control_plane.check_networks, "the stack has the cluster's endpoint and networks (preview and `up` only)"
     ),
     "kubernetes-version": Check(
-        control_plane.check_version, "the stack has the running minor version (preview and `up` only)"
+        control_plane.check_kubernetes_version, "the stack has the running minor version (preview and `up` only)"
     ),
     "etcd-stacked": Check(
-        control_plane.check_stacked, "etcd runs on the control plane nodes, at the API servers' addresses"
+        control_plane.check_stacked_etcd, "etcd runs on the control plane nodes, at the API servers' addresses"
     ),
-    "etcd-version": Check(control_plane.check_versions, "Talos's etcd has the running minor version or the next one"),
+    "etcd-version": Check(
+        control_plane.check_etcd_versions, "Talos's etcd has the running minor version or the next one"
+    ),
     "etcd-v2-data": Check(control_plane.check_v2_data, "etcd 3.5 has no custom data in its v2 store"),
     "api-certificate": Check(
         control_plane.check_certificates, "API server certificates include 127.0.0.1 and localhost"
@@ -90,19 +93,25 @@ CHECKS: Mapping[str, Check] = {
     "host-path": Check(workloads.check_host_paths, "workloads mount only host paths that exist on Talos"),
     "disruption-budget": Check(workloads.check_budgets, "PodDisruptionBudgets allow an eviction"),
     "local-volume": Check(workloads.check_local_volumes, "no volume has its data on the disk of a kubeadm machine"),
-    "cilium-restarts": Check(cni.check_restarts, "a Helm upgrade does not restart Cilium agents on kubeadm nodes"),
-    "cilium-endpoint": Check(cni.check_endpoint, "Cilium agents use an API endpoint that kubeadm nodes can reach"),
-    "cilium-cgroup": Check(cni.check_cgroups, "Cilium agents do not mount cgroups themselves"),
-    "cilium-capabilities": Check(cni.check_capabilities, "Cilium agents request only capabilities that Talos allows"),
-    "cilium-envoy": Check(cni.check_envoy, "a Helm upgrade does not restart Cilium's Envoy on kubeadm nodes"),
-    "cilium-traffic": Check(
-        cni.check_traffic, "Talos nodes accept the traffic that Cilium's settings need (`up` only)"
+    "cilium-restarts": Check(
+        cni.check_cilium_restarts, "a Helm upgrade does not restart Cilium agents on kubeadm nodes"
     ),
-    "cni-ports": Check(cni.check_ports, "Talos nodes accept Calico's node-to-node traffic"),
+    "cilium-endpoint": Check(
+        cni.check_cilium_endpoint, "Cilium agents use an API endpoint that kubeadm nodes can reach"
+    ),
+    "cilium-cgroup": Check(cni.check_cilium_cgroups, "Cilium agents do not mount cgroups themselves"),
+    "cilium-capabilities": Check(
+        cni.check_cilium_capabilities, "Cilium agents request only capabilities that Talos allows"
+    ),
+    "cilium-envoy": Check(cni.check_cilium_envoy, "a Helm upgrade does not restart Cilium's Envoy on kubeadm nodes"),
+    "cilium-traffic": Check(
+        cni.check_cilium_traffic, "Talos nodes accept the traffic that Cilium's settings need (`up` only)"
+    ),
+    "cni-ports": Check(cni.check_calico_ports, "Talos nodes accept Calico's node-to-node traffic"),
     "service-ports": Check(cni.check_services, "Talos workers accept traffic to the Services' NodePorts"),
     "host-ports": Check(cni.check_host_ports, "Talos workers accept traffic to host ports (`up` only)"),
     "cloud-provider": Check(
-        workloads.check_provider, "Nodes are named after their servers and initialized by the cloud"
+        workloads.check_cloud_provider, "Nodes are named after their servers and initialized by the cloud"
     ),
     "cinder-driver": Check(workloads.check_cinder, "the Cinder CSI driver can find each Node's server"),
     "longhorn": Check(check_longhorn, "the Talos nodes have what Longhorn needs"),

@@ -27,25 +27,25 @@ _FIREWALL_HINT = "open it in firewall.workloads"
 _SYSTEM = "kube-system"
 
 
-def agents(cluster: PreflightCluster, name: str = AGENT) -> Iterator[Workload]:
+def cilium_agents(cluster: PreflightCluster, name: str = AGENT) -> Iterator[Workload]:
     """Yield the DaemonSet with this name, if there is one."""
     for workload in cluster.workloads:
         if workload.source.kind == "DaemonSet" and name_of(workload.source).rpartition("/")[2] == name:
             yield workload
 
 
-def check_restarts(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_cilium_restarts(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that a change of Helm values would restart on kubeadm nodes."""
-    for agent in agents(cluster):
+    for agent in cilium_agents(cluster):
         if _strategy(agent.source) != "OnDelete":
             message = "would restart the agents on kubeadm nodes with the settings for Talos"
             hint = f"{_UPGRADE_HINT}, which set OnDelete"
             yield blocker(location_of(agent.source, "updateStrategy"), message, hint, name_of(agent.source))
 
 
-def check_endpoint(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_cilium_endpoint(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that connect to KubePrism, which exists only on Talos."""
-    for agent in agents(cluster):
+    for agent in cilium_agents(cluster):
         ports = {_variables(container).get("KUBERNETES_SERVICE_PORT") for container in agent.containers}
         if _KUBEPRISM in ports:
             message = f"connects to the API at port {_KUBEPRISM} (KubePrism), which kubeadm nodes do not have"
@@ -53,18 +53,18 @@ def check_endpoint(cluster: PreflightCluster) -> Iterator[Finding]:
             yield blocker(location_of(agent.source, "k8sServicePort"), message, hint, name_of(agent.source))
 
 
-def check_cgroups(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_cilium_cgroups(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that mount cgroups themselves."""
-    for agent in agents(cluster):
+    for agent in cilium_agents(cluster):
         if any(container.get("name") == _CGROUPS for container in agent.containers):
             message = "mounts cgroups itself, which Talos does not allow"
             hint = f"{_UPGRADE_HINT}, which disable cgroup.autoMount and use the host's /sys/fs/cgroup"
             yield blocker(location_of(agent.source, "initContainers", _CGROUPS), message, hint, name_of(agent.source))
 
 
-def check_capabilities(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_cilium_capabilities(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find agents that request a capability that Talos denies."""
-    for agent in agents(cluster):
+    for agent in cilium_agents(cluster):
         for container in agent.containers:
             requested = ((container.get("securityContext") or {}).get("capabilities") or {}).get("add") or ()
             if denied := [name for name in _FORBIDDEN if name in requested]:
@@ -78,21 +78,21 @@ def check_capabilities(cluster: PreflightCluster) -> Iterator[Finding]:
                 )
 
 
-def check_envoy(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_cilium_envoy(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find a standalone Envoy that an upgrade would restart, which breaks all connections through it."""
-    for agent in agents(cluster, ENVOY):
+    for agent in cilium_agents(cluster, ENVOY):
         if _strategy(agent.source) != "OnDelete":
             message = "would also restart on kubeadm nodes and break the connections through it"
             hint = f"{_UPGRADE_HINT}, which set OnDelete"
             yield warning(location_of(agent.source, "updateStrategy"), message, hint, name_of(agent.source))
 
 
-def check_traffic(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_cilium_traffic(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find traffic that Cilium's settings need, and that the stack's firewall or security groups would drop."""
     topology, cilium = cluster.plan.topology, cluster.cilium
     if topology is None or not (topology.firewall or topology.platform.has_security_groups):
         return
-    for agent in agents(cluster):
+    for agent in cilium_agents(cluster):
         location, name = location_of(agent.source), name_of(agent.source)
         if cilium is None:
             hint = "allow reading it, or waive this if the stack opens Cilium's ports"
@@ -130,10 +130,10 @@ def _variables(container: Mapping[str, Any]) -> dict[str, str]:
     return {str(entry.get("name")): str(entry.get("value", "")) for entry in container.get("env") or ()}
 
 
-def check_ports(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_calico_ports(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find Calico agents whose traffic the stack's firewall or security groups would drop."""
     is_blocked = cluster.plan.opens_only_cilium_ports
-    for agent in agents(cluster, _AGENT) if is_blocked is not False else ():
+    for agent in cilium_agents(cluster, _AGENT) if is_blocked is not False else ():
         message = "uses BGP, IPIP or VXLAN, but a stack's firewall and security groups open only Cilium's ports"
         hint = "set network.cniPorts in the stack file to Calico's ports: { tcp: [179, 5473], udp: [4789], ipip: true }"
         yield (blocker if is_blocked else warning)(location_of(agent.source), message, hint, name_of(agent.source))
@@ -190,7 +190,9 @@ def _check_service(cluster: PreflightCluster, topology: Topology, service: Objec
             yield unknown(location, message, "correct platform.securityGroups, or waive this if it is open", name)
         else:
             yield blocker(location, f"{start}, which no security group of the Talos workers admits", _GROUP_HINT, name)
-    bypasses_firewall = any(agents(cluster)) and not any(agents(cluster, "kube-proxy"))  # Cilium replaces kube-proxy
+    bypasses_firewall = any(cilium_agents(cluster)) and not any(
+        cilium_agents(cluster, "kube-proxy")
+    )  # Cilium replaces kube-proxy
     if not bypasses_firewall and (closed := _closed_by_firewall(topology, ports)):
         message = f"has the NodePort {_describe(closed)}, which the firewall of the Talos nodes blocks"
         yield blocker(location, message, _FIREWALL_HINT, name)

@@ -35,7 +35,7 @@ _KEYS_HINT = (
     " report names, then waive this"
 )
 _PROVIDE_HINT = "pass /etc/kubernetes/pki/apiserver.crt from each of these nodes"
-_PORT = "2379"
+_ETCD_PORT = "2379"
 _LAST_WITH_V2 = Contract(3, 5)
 _UPGRADE_HINT = (
     "upgrade one member at a time to the latest patch release, by changing its image in"
@@ -128,24 +128,26 @@ def check_encryption_keys(cluster: PreflightCluster) -> Iterator[Finding]:
                 yield replace(finding, severity=Severity.UNKNOWN)
 
 
-def check_stacked(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_stacked_etcd(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find etcd members that are not at an API server's address, which is the only place where Talos looks."""
     out = ConversionBuilder({})
     control_plane.reject_external_etcd(cluster, out)
     for argument in cluster.arguments("apiServer").get("etcd-servers", ()):
         check_etcd_servers(argument, out)
     yield from (blocker(finding.location, finding.message, finding.hint) for finding in out.unsupported)
-    expected = {f"https://{pod.address.rpartition(':')[0]}:{_PORT}" for pod in cluster.pods if pod.address}
+    expected = {f"https://{pod.address.rpartition(':')[0]}:{_ETCD_PORT}" for pod in cluster.pods if pod.address}
     for pod in _members(cluster):
         advertised = ",".join(pod.arguments.get("advertise-client-urls", ()))
         if expected and advertised and not expected & set(advertised.split(",")):
-            message = f"{advertised} is not an API server's address with port {_PORT}, where Talos looks for members"
+            message = (
+                f"{advertised} is not an API server's address with port {_ETCD_PORT}, where Talos looks for members"
+            )
             yield blocker(
                 pod.location("--advertise-client-urls"), message, "make etcd listen on and advertise that address"
             )
 
 
-def check_versions(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_etcd_versions(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find members whose etcd version is incompatible with Talos's."""
     talos = cluster.plan.talos
     joining = ETCD.get(talos.contract)
@@ -260,9 +262,9 @@ def convert_running_settings(cluster: SourceCluster, talos: Version) -> Conversi
     return out
 
 
-def check_supported(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_supported_settings(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find unsupported settings. Each is waived by the name that `transcribe` uses for it."""
-    etcd_locations = [finding.location for finding in check_stacked(cluster)]
+    etcd_locations = [finding.location for finding in check_stacked_etcd(cluster)]
     for finding in convert_settings(cluster).unsupported:
         if finding.check == "controlPlaneEndpoint" and _replaces_endpoint(cluster):
             continue
@@ -272,7 +274,7 @@ def check_supported(cluster: PreflightCluster) -> Iterator[Finding]:
             yield Finding(finding.location, finding.message, hint, value=finding.value, subject=about)
 
 
-def check_version(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_kubernetes_version(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find a minor version that differs from the stack's. Both would share one etcd without a proper upgrade."""
     config, topology = cluster.configuration, cluster.plan.topology
     if topology is None:

@@ -18,15 +18,15 @@ _OUTBOUND_PORTS = ("2379", "2380", "10250")
 _NOT_BLOCKED = ("open", "refused")
 """Nothing listens there yet, so a refused connection also shows that no firewall blocks the port."""
 _CLUSTER_API = "cluster.x-k8s.io/"
-TYPE = "bootstrap.kubernetes.io/token"
-GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
+BOOTSTRAP_TYPE = "bootstrap.kubernetes.io/token"
+TOKEN_GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
 """The groups that kubeadm and Talos allow to join. A token needs both, as Talos never updates an existing Secret."""
 _USAGE = "usage-bootstrap-authentication"
 _SOON = timedelta(days=1)
-_HINT = "generate a Secret for the stack's token with --out and --token, then apply it"
+_GENERATE_HINT = "generate a Secret for the stack's token with --out and --token, then apply it"
 _NO_STACK_HINT = (
     "waive this here if you have not imported the secrets yet, because that step creates the token and the update"
-    f" checks it; otherwise {_HINT}"
+    f" checks it; otherwise {_GENERATE_HINT}"
 )
 
 
@@ -140,11 +140,11 @@ def check_cluster_api(cluster: PreflightCluster) -> Iterator[Finding]:
 
 def check_tokens(cluster: PreflightCluster) -> Iterator[Finding]:
     """Check that at least one bootstrap token is usable."""
-    secrets = [secret for secret in cluster.all("Secret") if secret.value.get("type") == TYPE]
+    secrets = [secret for secret in cluster.all("Secret") if secret.value.get("type") == BOOTSTRAP_TYPE]
     if not secrets and not cluster.all("SecretList"):
         yield unknown(INPUT, "no bootstrap token was provided", "use --kubeconfig, with permission to read Secrets")
         return
-    hint = _HINT if cluster.plan.token else _NO_STACK_HINT
+    hint = _GENERATE_HINT if cluster.plan.token else _NO_STACK_HINT
     candidates = [secret for secret in secrets if cluster.plan.token in ("", token_fields(secret).get("token-id"))]
     if not candidates:
         description = f"bootstrap token {cluster.plan.token}" if cluster.plan.token else "bootstrap token"
@@ -169,7 +169,7 @@ def _token_errors(token: Mapping[str, str], now: datetime) -> Iterator[str]:
     if token.get(_USAGE) != "true":
         yield f"is not enabled for authentication ({_USAGE})"
     groups = token.get("auth-extra-groups", "").split(",")
-    if missing := [group for group in GROUPS if group not in groups]:
+    if missing := [group for group in TOKEN_GROUPS if group not in groups]:
         yield f"is not in {join_names(missing)}"
 
 

@@ -9,8 +9,8 @@ from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
 from talos_stacks.migration.kubeadm.cluster import convert_endpoint
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
-from talos_stacks.migration.kubeadm.preflight.cni import ENVOY, agents
-from talos_stacks.migration.kubeadm.preflight.machines import GROUPS, TYPE
+from talos_stacks.migration.kubeadm.preflight.cni import ENVOY, cilium_agents
+from talos_stacks.migration.kubeadm.preflight.machines import BOOTSTRAP_TYPE, TOKEN_GROUPS
 from talos_stacks.migration.yaml_writer import Commented, block, comment
 
 TOKEN_FILE = "bootstrap-token.yaml"  # noqa: S105 - a file name
@@ -57,10 +57,10 @@ def cilium_values(cluster: PreflightCluster) -> str | None:
     """Return Cilium's Helm values for the migration, or None without Cilium or an endpoint."""
     out = ConversionBuilder({})
     convert_endpoint(cluster, out)
-    if not any(agents(cluster)) or "endpoint" not in out.stack:
+    if not any(cilium_agents(cluster)) or "endpoint" not in out.stack:
         return None
     url = urlsplit(out.stack["endpoint"])
-    has_envoy = any(agents(cluster, ENVOY))
+    has_envoy = any(cilium_agents(cluster, ENVOY))
     values = {
         "updateStrategy": Commented(
             {"type": "OnDelete"}, ("Agents on kubeadm nodes keep running unchanged.", _UNDO_ON_DELETE)
@@ -101,13 +101,13 @@ def bootstrap_token(cluster: PreflightCluster, token: tuple[str, str]) -> str:
         "token-secret": secret,
         "usage-bootstrap-authentication": "true",
         "usage-bootstrap-signing": "true",
-        "auth-extra-groups": ",".join(GROUPS),
+        "auth-extra-groups": ",".join(TOKEN_GROUPS),
         "expiration": f"{cluster.plan.now + _LIFETIME:%Y-%m-%dT00:00:00Z}",
     }
     metadata = {"name": f"bootstrap-token-{token_id}", "namespace": "kube-system"}
     return _render(
         "This file contains a secret. Apply it, then delete it.",
-        {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": TYPE, "stringData": data},
+        {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": BOOTSTRAP_TYPE, "stringData": data},
     )
 
 

@@ -11,7 +11,7 @@ from talos_stacks.clients.kubernetes.volumes import is_below, is_stored_on
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding, show
 from talos_stacks.machinery.releases.talos_features import lacks_kubelet_plugin_folder
-from talos_stacks.migration.kubeadm.kube_vip import find_kube_vip
+from talos_stacks.migration.kubeadm.addons import find_kube_vip
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
@@ -222,7 +222,7 @@ def _canonical(path: str) -> str:
     return re.sub(r"^/var/run(?=/|$)", "/run", posixpath.normpath(path))
 
 
-def check_provider(cluster: PreflightCluster) -> Iterator[Finding]:
+def check_cloud_provider(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find Nodes that the cloud controller has not initialized, and warn about its naming requirement."""
     for node in kubeadm_node_objects(cluster):
         if any(taint.get("key") == UNINITIALIZED for taint in (node.value.get("spec") or {}).get("taints") or ()):
