@@ -1,8 +1,7 @@
 """Extensions of grpclib: a channel that tracks its TCP connections, and bulk reads from a stream.
 
 Talos streams a snapshot as one 1 KiB message per HTTP/2 frame. h2 and grpclib spend tens of microseconds on each frame
-and each message, so ``FrameMerger`` and ``MessageSplitter``
-handle them in bulk.
+and each message, so ``FrameMerger`` and ``MessageSplitter`` handle them in bulk.
 
 grpclib has no public hooks for either, so this module uses its private attributes.
 """

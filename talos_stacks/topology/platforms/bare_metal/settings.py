@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 
 from pydantic import Field, ValidationInfo, field_validator, model_validator
 
+from talos_stacks.core.secrets.formats import CERTIFICATE
 from talos_stacks.findings import did_you_mean
 from talos_stacks.topology.disks import Disk, DiskValue, LocalVolume, Volume, VolumeName
 from talos_stacks.topology.images import METAL, TalosPlatform
@@ -19,7 +20,7 @@ _SYSTEM = r"/redfish/v1/Systems/[^/]+"
 _MIRROR = r"https?://[^\s?#]+"
 _FINGERPRINT = r"[0-9A-Fa-f]{2}(:?[0-9A-Fa-f]{2}){31}"
 _parse_fingerprint = matching(_FINGERPRINT, "a SHA-256 fingerprint", "use the 64 digits that `doctor` shows")
-_CERTIFICATES = r"(\s*-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----)+\s*"
+_CERTIFICATES = rf"(\s*{CERTIFICATE.pattern})+\s*"
 
 
 def _parse_url(raw: object) -> str:
