@@ -25,7 +25,7 @@ from talos_stacks.clients import scaleway
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node import direct_route
-from talos_stacks.lifecycle.rotation.generate import generate_secrets as generate_rotated_secrets
+from talos_stacks.lifecycle.rotation.steps import generate_secrets as generate_rotated_secrets
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig
 from talos_stacks.machinery.secrets import to_properties

@@ -23,7 +23,7 @@ from .context import RolloutContext, RolloutPart, as_run_error
 from .gates import Gates
 
 if TYPE_CHECKING:
-    from talos_stacks.lifecycle.servers.run import ServerControl  # needs sushy, and no preview contacts a BMC
+    from talos_stacks.lifecycle.servers import ServerControl  # needs sushy, and no preview contacts a BMC
 
 
 class ServerGate(RolloutPart):
@@ -66,7 +66,7 @@ class ServerGate(RolloutPart):
             return resources
 
         async def resolve() -> Sequence[pulumi.Input[pulumi.Resource]]:
-            from talos_stacks.lifecycle.servers.run import run_all
+            from talos_stacks.lifecycle.servers import run_all
 
             _, errors = await run_all([*map(self._eject, self._nodes), *map(self._power_off, self._retired())])
             for error in errors:
@@ -100,7 +100,7 @@ class ServerGate(RolloutPart):
             await (await self._control(node)).prepare_installation(check_hardware)
 
     async def _boot(self, nodes: Sequence[Node]) -> str:
-        from talos_stacks.lifecycle.servers.run import boot_together, run_all
+        from talos_stacks.lifecycle.servers import boot_together, run_all
 
         credentials = await self._credentials()
         allowed = await asyncio.gather(*(self._trust.allows_unverified(node, credentials) for node in nodes))
@@ -131,7 +131,7 @@ class ServerGate(RolloutPart):
         return [node for node in left if (bmc := bmc_of(node)) and bmc.powers_off and bmc.url not in in_use]
 
     async def _control(self, node: Node) -> "ServerControl":
-        from talos_stacks.lifecycle.servers.run import ServerControl
+        from talos_stacks.lifecycle.servers import ServerControl
 
         secrets = {it: await self._config.require_secret(it).future() or "" for it in platform_secrets(self._topology)}
         credentials = await self._credentials()

@@ -59,7 +59,7 @@ async def with_drift(
     if not (state.kubeconfig and _is_part_of_update()):
         return state
     from talos_stacks.lifecycle.updates.catch_up import find_drift  # these are slow to import
-    from talos_stacks.lifecycle.updates.found_work import found_work
+    from talos_stacks.lifecycle.updates.drift import found_work
 
     def config_of(node: Node) -> str:
         final = plan.final_config(node)

@@ -5,7 +5,9 @@ from dataclasses import MISSING, dataclass, fields
 from types import NoneType
 from typing import Any, Self
 
-from talos_stacks.lifecycle.unknown import UNKNOWN
+UNKNOWN = object()
+"""The value of a property that is not known yet during a preview."""
+
 
 PropertyTypes = Mapping[str, type | tuple[type, ...]]
 """The allowed types of each property."""

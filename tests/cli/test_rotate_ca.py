@@ -16,7 +16,7 @@ from talos_stacks.engine import stack_state as state
 from talos_stacks.engine.cluster.context import accepted_credentials, load_topology
 from talos_stacks.engine.cluster.running_configs import RunningConfig
 from talos_stacks.engine.stack_file import read
-from talos_stacks.lifecycle.rotation import generate
+from talos_stacks.lifecycle.rotation import steps
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.topology import Node
@@ -49,7 +49,7 @@ def state_of(bundle: Bundle, *, generated: int, done: int) -> tuple[dict[str, An
         "tokenFirst": bundle.bootstrap_token,
     }
     counts = {"talos": generated, "kubernetes": 0, "token": 1}
-    rotated = generate.generate_secrets({}, {**counts, **first})
+    rotated = steps.generate_secrets({}, {**counts, **first})
     export = exported(bundle, client_certificate(bundle.os))
     export["deployment"]["resources"] += [
         APPLIED,

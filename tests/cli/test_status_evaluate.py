@@ -20,9 +20,9 @@ from talos_stacks.cli.commands.status.evaluate import (
 )
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, Node
 from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView
-from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.effects import SECURE_BOOT, Inspection
 from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.state.deployed import DeployedState

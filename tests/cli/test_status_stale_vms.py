@@ -9,9 +9,9 @@ from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.clients.proxmox import Client, ProxmoxError
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.platforms.proxmox import status
 from talos_stacks.platforms.proxmox.status import query_offline_hosts, query_stale_vms
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store

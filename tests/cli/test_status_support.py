@@ -3,7 +3,7 @@
 from datetime import date, timedelta
 
 from talos_stacks.cli.commands.status.evaluate import TalosSupport
-from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.machinery.releases.compatibility import RELEASE_DATES
 
 LATEST = max(RELEASE_DATES)

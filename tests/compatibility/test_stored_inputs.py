@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from talos_stacks.lifecycle.foundation_guard.spec import GuardedNetwork
+from talos_stacks.lifecycle.foundation_guard import GuardedNetwork
 from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget

@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, Nod
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import Released, read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.prune import Pruner
-from talos_stacks.lifecycle.manifests.secrets import find_removed_secrets
+from talos_stacks.lifecycle.manifests.run import find_removed_secrets
 from talos_stacks.lifecycle.manifests.spec import INVENTORIED, STAGED, UNLISTED, Manifests, Secrets
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api

@@ -43,10 +43,9 @@ from talos_stacks.engine.invocation import UNKNOWN_COMMAND, invocations
 from talos_stacks.engine.plugin.process import EngineLog, address_hints_for, engine_address, serve_plugin, stack_of
 from talos_stacks.engine.plugin.resources import resource_of
 from talos_stacks.engine.plugin.resources.base import Call, difference
-from talos_stacks.lifecycle.inputs import REPEAT
+from talos_stacks.lifecycle.inputs import REPEAT, UNKNOWN
 from talos_stacks.lifecycle.manifests.spec import HELD
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.state import urn_name, urn_type
 

@@ -13,9 +13,14 @@ from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.members import EtcdCluster
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, Report, WaitOptions, warn
-from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL, PoolMember, has_unfinished_removal, recorded_members
-from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
-from talos_stacks.lifecycle.kubeadm_removal.power import listening_services
+from talos_stacks.lifecycle.kubeadm_removal.machine import (
+    REMOVAL,
+    PoolMember,
+    ServerNetwork,
+    has_unfinished_removal,
+    listening_services,
+    recorded_members,
+)
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef

@@ -16,9 +16,7 @@ from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.kubeadm_removal.marker import removal_annotation
-from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
-from talos_stacks.lifecycle.kubeadm_removal.power import Power, listening_services
+from talos_stacks.lifecycle.kubeadm_removal.machine import Power, ServerNetwork, listening_services, removal_annotation
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.successors import (
     wait_for_successor,

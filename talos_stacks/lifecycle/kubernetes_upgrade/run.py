@@ -1,12 +1,13 @@
 """Upgrade Kubernetes, one component at a time: on one control plane after another, and the kubelets in batches."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
-from talos_stacks.clients.kubernetes import KubernetesError, nodes
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.kubernetes.objects import requested_removed_apis, stored_removed_resources
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.machine_config import (
     API_SERVER,
@@ -15,6 +16,7 @@ from talos_stacks.clients.talos.machine_config import (
     KUBELET,
     PROXY,
     Component,
+    arguments,
     images,
     tag,
     with_image,
@@ -24,19 +26,26 @@ from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health import vip
 from talos_stacks.lifecycle.health.conditions import KUBELET as KUBELET_HEALTHY
-from talos_stacks.lifecycle.health.conditions import RUNS_KUBERNETES, Unmet, first_unmet, in_maintenance
+from talos_stacks.lifecycle.health.conditions import (
+    RUNS_KUBERNETES,
+    WORKER,
+    Unmet,
+    control_plane_checks,
+    first_unmet,
+    in_maintenance,
+)
 from talos_stacks.lifecycle.health.polling import (
     Report,
     WaitOptions,
     all_of,
     label,
+    not_ready,
     poll_until,
     report_heartbeats,
     wait,
 )
 from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
-from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
@@ -47,8 +56,120 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.machineconfig.impact import effect_of_image
-from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, read_version
+from talos_stacks.machinery.component_arguments import removed_in, resources_removed_by
+from talos_stacks.machinery.releases.compatibility import SUPPORT, kubernetes_upgrade_path_error
+from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, Contract, parse_tag, read_version
 from talos_stacks.state.differences import Group
+
+
+class Preflight:
+    """Queries every node and every API server, without changing anything."""
+
+    def __init__(
+        self, version: str, members: Sequence[NodeImages], client_pool: ClientPool, wait_options: WaitOptions
+    ) -> None:
+        self._version = version
+        self._members = members
+        self._control_planes = [member.machine for member in members if member.is_control_plane]
+        self._client_pool = client_pool
+        self._wait_options = wait_options
+
+    async def run(self, configurations: Mapping[str, str]) -> None:
+        """Raise OperationError with everything that blocks the upgrade. ``configurations`` are by node name."""
+        problems = [
+            line for member in self._members for line in _check_config(member, configurations[member.machine.name])
+        ]
+        for lines in await asyncio.gather(*map(self._check_node, self._members)):
+            problems += lines
+        if not problems:
+            problems += await self._check_health()
+        if not problems:
+            problems += await self._check_cluster(configurations)
+        if problems:
+            raise OperationError("\n".join([*dict.fromkeys(problems), "nothing was upgraded"]))
+
+    async def _check_node(self, member: NodeImages) -> list[str]:
+        """Check that its Talos supports the version, and that it has no staged config that the upgrade would lose."""
+        machine = member.machine
+        client = await self._client_pool.client(machine)
+        running, texts = (await client.version()).tag, await client.machine_configurations()
+        talos, target = parse_tag(running), parse_tag(self._version)
+        support = SUPPORT.get(talos.contract) if talos else None
+        problems = []
+        if support and target and not support.can_run(target):
+            supported = f"Kubernetes {support.kubernetes_range}"
+            problems.append(f"{label(machine)}: Talos {running} only supports {supported}; upgrade Talos first")
+        if texts.get("persistent", texts.get("v1alpha1")) != texts.get("v1alpha1"):
+            problems.append(f"{label(machine)}: a machine config is staged for the next reboot; reboot the node first")
+        return problems
+
+    async def _check_health(self) -> list[str]:
+        workers = [(member.machine, WORKER) for member in self._members if not member.is_control_plane]
+        checks = [*control_plane_checks(self._control_planes), *workers]
+        unhealthy = await not_ready(checks, self._client_pool.credentials, wait_options=self._wait_options)
+        return [*map(str, unhealthy.values()), LATER_CHANGES_HINT] if unhealthy else []
+
+    async def _check_cluster(self, configurations: Mapping[str, str]) -> list[str]:
+        """Check that every Node is ready and no removed API is in use. Cordoned Nodes are fine, as no pod moves."""
+        api = await ready_api(self._client_pool, self._control_planes, self._control_planes[0], self._wait_options)
+        registered = list(await nodes.nodes(api))
+        problems = []
+        for member in self._members:
+            machine = member.machine
+            node = next((node for node in registered if node.is_at(machine.address, machine.name)), None)
+            if node is None:
+                problems.append(f"{label(machine)}: its Node is not registered; see `kubectl get nodes`")
+            elif not node.ready:
+                problems.append(f"{label(machine)}: its Node is not ready; see `kubectl describe node {node.name}`")
+        target = parse_tag(self._version)
+        if target and _changes_minor_version(target.contract, configurations):
+            for lines in await asyncio.gather(*map(self._check_requested_apis, self._control_planes)):
+                problems += lines
+            hint = "save them to a file, delete them, and recreate them in the new API version after the upgrade"
+            for resource in await stored_removed_resources(api, resources_removed_by(target.contract)):
+                problems.append(f"{resource}: objects exist that Kubernetes {self._version} cannot read; {hint}")
+        return problems
+
+    async def _check_requested_apis(self, machine: NodeRef) -> list[str]:
+        """Report the removed APIs that clients have requested from one API server since it started."""
+        release = self._version.removeprefix("v").rpartition(".")[0]
+        try:
+            context = await self._client_pool.kubernetes_context(machine)
+            async with Client(self._client_pool.kubernetes_url(machine), context) as api:
+                removed = await requested_removed_apis(api, release)
+        except (TalosError, KubernetesError) as error:
+            return [f"{label(machine)}: cannot read the metrics on deprecated API requests: {error}"]
+        hint = "find the clients in the audit log and update them; restarting kube-apiserver resets this metric"
+        return [
+            f"{name}: clients still request this API, which Kubernetes {release} removes; {hint}" for name in removed
+        ]
+
+
+def _changes_minor_version(target: Contract, configurations: Mapping[str, str]) -> bool:
+    """Return whether any node changes its minor version."""
+    tags = (tag(image) for text in configurations.values() for image in images(text).values())
+    return any(version and version.contract != target for version in map(parse_tag, tags))
+
+
+def _check_config(member: NodeImages, text: str) -> Iterator[str]:
+    """Yield the problems that a node's machine config has with the target images."""
+    machine, current = label(member.machine), images(text)
+    for name, image in member.images.items():
+        if problem := kubernetes_upgrade_path_error(tag(current.get(name, "")), tag(image)):
+            yield f"{machine}: cannot change {name} to {tag(image)}: {problem}"
+    for argument in arguments(text):
+        target = parse_tag(tag(member.images.get(argument.component, "")))
+        removed = target and removed_in(argument.component, argument.kind, argument.name, target.contract)
+        if removed:
+            yield (
+                f"{machine}: {argument.path}: Kubernetes {removed} removed the {argument.kind} {argument.name}, so"
+                f" {argument.component} would not start; remove it and run `up` with the current version first"
+            )
+        elif lock := target and argument.setting and argument.setting.conflicting_lock(target.contract):
+            yield (
+                f"{machine}: {argument.path}: Kubernetes {target} locks the {argument.kind} {argument.name} to {lock},"
+                f" so {argument.component} would not start; remove it and run `up` with the current version first"
+            )
 
 
 class Gates:

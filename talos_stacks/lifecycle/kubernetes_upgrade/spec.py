@@ -4,10 +4,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.lifecycle.inputs import NOT_STORED, ResourceInputs, check_inputs, wire, wire_seconds
+from talos_stacks.lifecycle.inputs import NOT_STORED, UNKNOWN, ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.node.spec import HOLD, NodeInputs
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.machinery.releases.versions import read_version
 from talos_stacks.state.differences import Group

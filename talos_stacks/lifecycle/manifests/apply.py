@@ -1,19 +1,102 @@
-"""Apply the objects of the manifests with server-side apply, and say how to go on when Kubernetes rejects one."""
+"""Apply the objects of the manifests with server-side apply, except those that another tool has taken over."""
 
+import asyncio
 import base64
 import re
 import shlex
 from collections import defaultdict
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, ownership
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
-from talos_stacks.clients.kubernetes.ownership import external_owner
+from talos_stacks.clients.kubernetes.ownership import deploying_tool, external_owner
+from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
+from talos_stacks.clients.talos.machine_config import describe_manifest, name_of
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.manifests.takeover import DesiredObject, Takeover, find_takeovers
+from talos_stacks.lifecycle.health.manifest_status import is_built_in
+from talos_stacks.lifecycle.health.polling import NO_RETRY, WaitOptions, all_of
+from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.lifecycle.node.spec import NodeRef
+
+HANDOVER = "docs/how-to/manifests.md#hand-over-to-gitops"
+_SHARED_KINDS = ("Namespace", "CustomResourceDefinition")
+"""Another tool may manage these for its own workloads, while the rest of their manifest stays with the stack."""
+_CONCURRENCY = 16
+_MAX_NAMES = 5
+
+
+@dataclass(frozen=True)
+class DesiredObject:
+    """An object to apply.
+
+    ``manifest`` is empty if it is in none. ``resource`` is None if the API server does not know its kind.
+    """
+
+    manifest: str
+    reference: Reference
+    resource: Resource | None
+    object: Object = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Takeover:
+    """A manifest whose objects other tools deploy, and those of its objects that do not exist."""
+
+    manifest: str
+    tools: tuple[str, ...]
+    missing: tuple[Reference, ...]
+
+    def describe(self, display_name: str) -> str:
+        """Return the line that the update, the preview and `status` show."""
+        effect = "`up` creates none of its objects"
+        if self.missing:
+            effect = f"`up` does not create the missing {join_names(map(str, self.missing), limit=_MAX_NAMES)}"
+        return (
+            f"{display_name} is taken over by {join_names(self.tools)}, so {effect};"
+            f" Talos still can, until you complete the handover ({HANDOVER})"
+        )
+
+
+async def find_takeovers(
+    objects: Objects, desired: Iterable[DesiredObject], on_read: Callable[[Reference, Object], object] = lambda *_: None
+) -> list[Takeover]:
+    """Return the manifests that are taken over. Raises KubernetesError if the API server is unreachable.
+
+    ``on_read`` gets each object that exists.
+    """
+    slots = asyncio.Semaphore(_CONCURRENCY)
+    tools: defaultdict[str, dict[Reference, str]] = defaultdict(dict)
+    missing: set[Reference] = set()
+
+    async def read(item: DesiredObject) -> None:
+        reference, resource = item.reference, item.resource
+        try:
+            async with slots:
+                live = await objects.get(resource.path(reference.namespace, reference.name)) if resource else None
+        except KubernetesError as error:
+            if error.status is None:
+                raise
+            return  # The apply reports this. It must go on, because another object may repair a failing webhook.
+        if live is None:
+            missing.add(reference)
+        else:
+            on_read(reference, live)
+            tools[item.manifest][reference] = deploying_tool(live, item.object)
+
+    items = [item for item in desired if item.manifest]
+    await all_of(map(read, items))
+    takeovers = []
+    for manifest, existing in sorted(tools.items()):
+        own = [tool for reference, tool in existing.items() if reference.kind not in _SHARED_KINDS]
+        if names := set(own or existing.values()) - {""}:
+            absent = tuple(item.reference for item in items if item.manifest == manifest and item.reference in missing)
+            takeovers.append(Takeover(manifest, tuple(sorted(names)), absent))
+    return takeovers
+
 
 _WEBHOOK = re.compile(r'webhook "([^"]+)"')
 _IMMUTABLE = ("immutable", "cannot change", "may not change", "updates to")
@@ -340,3 +423,35 @@ def _content(live: Object) -> dict[str, Any]:
         key: value for key, value in annotations.items() if key != ownership.INVENTORY_ANNOTATION
     }
     return {key: value for key, value in live.items() if key not in ("metadata", "status")} | {"metadata": metadata}
+
+
+_PROBE = WaitOptions(timeout=10, call_timeout=3, attempts=1, backoff=NO_RETRY)
+UNCHECKED = "could not check whether another tool has taken over a manifest, because no control plane has answered"
+
+
+async def describe_takeovers(
+    control_planes: Sequence[NodeRef], credentials: Credentials, shown: Set[str] | None
+) -> list[str]:
+    """Return a line for each manifest that is taken over, or one that says that this is unknown.
+
+    ``shown`` has the names of the stack's manifests that are no secrets; by default, all but URLs.
+    """
+    for node in control_planes:
+        try:
+            async with _PROBE.client_pool(credentials) as client_pool:
+                return await _query(node, client_pool, shown)
+        except (NotReady, TalosError, CredentialsError, KubernetesError):
+            continue
+    return [UNCHECKED]
+
+
+async def _query(node: NodeRef, client_pool: ClientPool, shown: Set[str] | None) -> list[str]:
+    listed = await (await client_pool.client(node)).manifests()
+    if not listed:
+        return []
+    applier = Applier(await ready_api(client_pool, [node], node, _PROBE))
+    lines = []
+    for takeover in await find_takeovers(applier.objects, (await applier.resolve(listed)).values()):
+        name = describe_manifest(name_of(takeover.manifest), None if is_built_in(takeover.manifest) else shown)
+        lines.append(takeover.describe(name))
+    return lines

@@ -6,9 +6,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.inputs import ResourceInputs, check_inputs, wire, wire_seconds
+from talos_stacks.lifecycle.inputs import UNKNOWN, ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, NodeRef
-from talos_stacks.lifecycle.unknown import UNKNOWN
 
 ADDED, CHANGED, REMOVED = "added", "changed", "removed"
 # Descriptions in the ``drift`` output, of an object and of a node.

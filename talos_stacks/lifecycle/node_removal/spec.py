@@ -6,9 +6,8 @@ from operator import attrgetter
 from typing import Any
 
 from talos_stacks.core.machine_identity import Roster
-from talos_stacks.lifecycle.inputs import check_inputs, wire
+from talos_stacks.lifecycle.inputs import UNKNOWN, check_inputs, wire
 from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, NodeTask
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.state.properties import MACHINE
 
 REMOVED = "removed"

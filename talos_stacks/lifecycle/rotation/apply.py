@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.health.propagation import SETTLE
 from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rotation.generate import Pairs
+from talos_stacks.lifecycle.rotation.steps import Pairs
 from talos_stacks.lifecycle.workload import decision
 from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.machinery.clients import issue_identity

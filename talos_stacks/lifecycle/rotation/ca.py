@@ -15,9 +15,8 @@ from talos_stacks.lifecycle.health.polling import Report, WaitOptions, all_of, w
 from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater, RollingRestart, credentials
-from talos_stacks.lifecycle.rotation.generate import CaHistory, Pairs
 from talos_stacks.lifecycle.rotation.pod_restart import PodRestart
-from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step, with_token
+from talos_stacks.lifecycle.rotation.steps import CaHistory, CaKind, Pairs, RotationStep, apply_step, with_token
 from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.machinery.secrets import KeyPair, encode_pem
 from talos_stacks.state.properties import TOKEN

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.lifecycle.unknown import UNKNOWN
+from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.state.properties import CA_KINDS, KINDS, TOKEN
 
 ALREADY_ROTATED = "alreadyRotated"

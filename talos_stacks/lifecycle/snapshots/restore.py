@@ -17,7 +17,7 @@ from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.concurrency import poll
-from talos_stacks.lifecycle.health import etcd, quorum_loss
+from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.cluster import wait_for_healthy_cluster
 from talos_stacks.lifecycle.health.conditions import (
     API_RESPONDS,
@@ -28,12 +28,16 @@ from talos_stacks.lifecycle.health.conditions import (
     etcd_voter,
     rebooted,
 )
-from talos_stacks.lifecycle.health.etcd import failed_before_start, retrying_failed_joins
+from talos_stacks.lifecycle.health.etcd import (
+    EtcdDataObservation,
+    EtcdDataState,
+    failed_before_start,
+    retrying_failed_joins,
+)
 from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
 from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
 from talos_stacks.lifecycle.health.quorum import majority
-from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError, UnreachableError
 
@@ -105,7 +109,7 @@ async def has_leader(machine: Addressable, credentials: Credentials, *, wait_opt
     """Return whether the etcd member of a node has a leader. Raises NotReady if the node does not tell."""
 
     async def probe() -> bool | Unknown:
-        node = await quorum_loss.observe_node(client_pool, machine)
+        node = await etcd.observe_node(client_pool, machine)
         if node.state is EtcdDataState.UNKNOWN:
             hint = f"bring the node back, or pass --lost {machine.name} if it will never come back with its data"
             return Unknown(node.detail, hint, "the state of its etcd")
@@ -139,7 +143,7 @@ async def prove_quorum_loss(
         )
         start_time = leaderless_since = clock()
         while True:
-            observations = await quorum_loss.observe_cluster(client_pool, control_planes, lost)
+            observations = await etcd.observe_cluster(client_pool, control_planes, lost)
             serving = [node for node in observations if node.state is EtcdDataState.HAS_LEADER]
             if serving and not (accepts_leader or is_corrupt(serving)):
                 raise SnapshotError(_describe_leader(serving))
@@ -222,7 +226,7 @@ async def _erase_members(
             await erase_etcd_data(client_pool, machine, wait_options.report)
         checks = [(machine, [rebooted(boot_ids[machine.name]), _DATA_STATE_KNOWN]) for machine in with_data]
         await wait(checks, credentials, wait_options=wait_options)
-        with_data = [machine for machine in members if (await quorum_loss.observe_node(client_pool, machine)).has_data]
+        with_data = [machine for machine in members if (await etcd.observe_node(client_pool, machine)).has_data]
         if not with_data:
             return
         for machine in with_data:
@@ -262,7 +266,7 @@ AWAITS_BOOTSTRAP = Condition("etcd to be ready for bootstrap", _awaits_bootstrap
 
 
 async def _data_state_known(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-    node = await quorum_loss.observe_node(client_pool, machine)
+    node = await etcd.observe_node(client_pool, machine)
     return Unmet(node.detail, _service_hint(machine)) if node.state is EtcdDataState.UNKNOWN else None
 
 

@@ -4,9 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.lifecycle.inputs import check_inputs, wire
+from talos_stacks.lifecycle.inputs import UNKNOWN, check_inputs, wire
 from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.machinery.releases.compatibility import upgrade_path_error
 from talos_stacks.machinery.releases.versions import ImageRef, parse_tag, release_of
 

@@ -38,8 +38,7 @@ from talos_stacks.lifecycle.rollout.changes import TalosUpgrade
 from talos_stacks.lifecycle.rollout.plan import describe_choices
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.lifecycle.talos_upgrade.steps import is_ready
-from talos_stacks.lifecycle.updates.drift import NodeComparison
-from talos_stacks.lifecycle.updates.found_work import with_address, with_config, with_talos, with_unbooted
+from talos_stacks.lifecycle.updates.drift import NodeComparison, with_address, with_config, with_talos, with_unbooted
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.manual_edits import own_config

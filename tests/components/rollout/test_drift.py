@@ -13,11 +13,11 @@ from talos_stacks.components.update import observe
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.clients.kubernetes import Node
 from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, PRECEDES_UPDATE
-from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.lifecycle.updates.catch_up import find_drift
-from talos_stacks.lifecycle.updates.found_work import found_work, with_found_work
+from talos_stacks.lifecycle.updates.drift import found_work, with_found_work
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig.config_images import with_kubernetes_images
 from talos_stacks.state.report import start_report

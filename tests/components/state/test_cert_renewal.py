@@ -9,7 +9,7 @@ import pulumi
 from talos_stacks.components.state.migrations import CertRenewal
 
 from talos_stacks import Cluster, ClusterArgs
-from talos_stacks.lifecycle.rotation import generate
+from talos_stacks.lifecycle.rotation import steps
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
@@ -39,7 +39,7 @@ def secret(value: Any) -> dict[str, str]:
 def state(issued: datetime) -> list[dict[str, Any]]:
     """Return the state after a rotation of both CAs, with client certificates issued at that time."""
     originals = {"talosFirst": as_properties(BUNDLE.os), "kubernetesFirst": as_properties(BUNDLE.k8s)}
-    outputs = generate.generate_secrets({}, {"talos": 1, "kubernetes": 1, "token": 0, "tokenFirst": "", **originals})
+    outputs = steps.generate_secrets({}, {"talos": 1, "kubernetes": 1, "token": 0, "tokenFirst": "", **originals})
     talos, kubernetes = (KeyPair(**outputs[f"{kind}Pairs"][1]) for kind in CA_KINDS)
     client = client_certificate(talos, now=issued)
     outputs["talosClient"] = as_properties(client)

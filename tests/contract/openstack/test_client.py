@@ -20,7 +20,7 @@ from talos_stacks.clients.openstack import (
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
-from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
+from talos_stacks.lifecycle.kubeadm_removal.machine import ServerNetwork
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.platforms.openstack.kubeadm_servers import OpenStackServer
 from tests.clients.talos.polls import ONE_POLL

@@ -12,11 +12,11 @@ from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.plugin.resources.base import Call, Values
 from talos_stacks.engine.plugin.resources.nodes import DepartureResource, MembershipResource
+from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.order import machine_turn
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.state.erasures import erasure_key
 
 OLD = {"node": "cp-1", "address": "192.0.2.1"}

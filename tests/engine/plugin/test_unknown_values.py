@@ -5,7 +5,7 @@ from pulumi.provider.experimental.property_value import PropertyValue
 from pulumi.runtime import rpc
 
 from talos_stacks.engine.plugin.server import plain
-from talos_stacks.lifecycle.unknown import UNKNOWN
+from talos_stacks.lifecycle.inputs import UNKNOWN
 
 
 def test_unknown_values_are_recognized_only_where_that_hides_no_step():

@@ -5,7 +5,7 @@ import datetime
 import pytest
 
 from talos_stacks.clients.talos.pool import ClientPool, Ports
-from talos_stacks.lifecycle.health.node_status import query_node
+from talos_stacks.lifecycle.health.cluster import query_node
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos import machines
 

@@ -9,7 +9,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.progress import EventKind, ProgressEvent
 from talos_stacks.engine.plugin.resources.base import Call
 from talos_stacks.engine.plugin.resources.nodes import DepartureResource
-from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL
+from talos_stacks.lifecycle.kubeadm_removal.machine import REMOVAL
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from tests.lifecycle.kubeadm_removal.fake_openstack import CREDENTIAL, POOL, SUBNET, URL
 from tests.topology.stacks import valid

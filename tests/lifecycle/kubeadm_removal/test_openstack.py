@@ -10,8 +10,7 @@ from talos_stacks.clients.openstack import Cloud, CloudError, Session
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
-from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
-from talos_stacks.lifecycle.kubeadm_removal.power import Power
+from talos_stacks.lifecycle.kubeadm_removal.machine import Power, ServerNetwork
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.platforms.openstack.kubeadm_servers import OpenStackServer
 from tests.advice.reading import named_in

@@ -10,7 +10,7 @@ from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import https
 from talos_stacks.core.progress import EventKind
-from talos_stacks.lifecycle.kubeadm_removal.marker import REMOVAL, has_unfinished_removal
+from talos_stacks.lifecycle.kubeadm_removal.machine import REMOVAL, has_unfinished_removal
 from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.topology import load

@@ -174,7 +174,7 @@ async def test_removed_apis_in_use_fail_before_any_change(cluster: Lab, monkeypa
 
     monkeypatch.setattr(kubernetes.Client, "text", with_metrics)
     monkeypatch.setattr(
-        "talos_stacks.lifecycle.kubernetes_upgrade.preflight.stored_removed_resources",
+        "talos_stacks.lifecycle.kubernetes_upgrade.run.stored_removed_resources",
         AsyncMock(return_value=["kept of b.k8s.io/v1"]),
     )
     upgrade = KubernetesUpgrade(cluster, f"v{target}.0")

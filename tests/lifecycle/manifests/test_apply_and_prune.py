@@ -6,10 +6,10 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError, ownership
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
+from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome, describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner, PruneResult
 from talos_stacks.lifecycle.manifests.spec import changed, failures
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from tests.clients.kubernetes.store import Json, Store
 
 CLAIM = "/api/v1/namespaces/web/persistentvolumeclaims/orders"

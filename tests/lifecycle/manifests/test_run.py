@@ -22,15 +22,15 @@ from talos_stacks.engine.plugin.resources.cluster import BootstrapManifestsResou
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
 from talos_stacks.lifecycle.health.polling import ONE_TRY, Backoff
 from talos_stacks.lifecycle.manifests import unverified
+from talos_stacks.lifecycle.manifests.apply import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.manifests.run import (
     create_bootstrap_objects,
     record_new_cluster,
     sync_manifests,
     wait_for_entries,
+    write_secrets,
 )
-from talos_stacks.lifecycle.manifests.secrets import write_secrets
 from talos_stacks.lifecycle.manifests.spec import INVENTORIED, BootstrapManifests, Manifests, Secrets
-from talos_stacks.lifecycle.manifests.survey import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
@@ -132,7 +132,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     monkeypatch.setattr(ClientPool, "client", client)
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.ready_api", api)
     monkeypatch.setattr("talos_stacks.engine.plugin.refresh.ready_api", api)
-    monkeypatch.setattr("talos_stacks.lifecycle.manifests.survey.ready_api", api)
+    monkeypatch.setattr("talos_stacks.lifecycle.manifests.apply.ready_api", api)
     return fake
 
 

@@ -6,9 +6,9 @@ from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.inspection.effects import RunningNode, inspect_node
 from talos_stacks.lifecycle.node import machine_change

@@ -15,9 +15,9 @@ from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.display import _etcd_summary
 from talos_stacks.cli.commands.status.evaluate import Status, rollout_blockers
 from talos_stacks.findings import Severity
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView
-from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.annotations import (
     ANNOTATION,

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.health import etcd
-from talos_stacks.lifecycle.kubeadm_removal.power import Power
+from talos_stacks.lifecycle.kubeadm_removal.machine import Power
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import COMMAND
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership, cluster_lock

@@ -3,8 +3,8 @@
 import pytest
 
 from talos_stacks.engine.plugin.resources.nodes import MembershipResource
+from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.unknown import UNKNOWN
 
 SETTINGS = {"timeout": 20, "drainTimeout": 5, "goOnUndrained": False, "systemLabelsToWipe": [], "reboot": True}
 STATE = {"node": "w1", "address": "192.0.2.1", "machineType": "worker", "controlPlanes": [], **SETTINGS}

@@ -1,7 +1,7 @@
 """The history of secrets that were read from a running cluster."""
 
-from talos_stacks.lifecycle.rotation.generate import generate_secrets
 from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED
+from talos_stacks.lifecycle.rotation.steps import generate_secrets
 
 CA = {"crt": "current", "key": "current"}
 INPUTS = {"talos": 2, "kubernetes": 0, "token": 1, "talosFirst": CA, "kubernetesFirst": CA, "tokenFirst": "current"}

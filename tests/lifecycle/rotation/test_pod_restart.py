@@ -8,8 +8,8 @@ import yaml
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.rotation.ca import rotate
-from talos_stacks.lifecycle.rotation.generate import CaHistory
 from talos_stacks.lifecycle.rotation.pod_restart import RESTARTED_FOR, ROOT_CA, PodRestart
+from talos_stacks.lifecycle.rotation.steps import CaHistory
 from talos_stacks.lifecycle.workload.spec import SKIP, WorkloadCheck
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca
 from talos_stacks.machinery.secrets import encode_pem

@@ -15,8 +15,15 @@ from talos_stacks.clients.talos.machine_config import documents_in
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.ca import rotate
-from talos_stacks.lifecycle.rotation.generate import CaHistory, generate_secrets
-from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, _ca_settings, apply_step, with_token
+from talos_stacks.lifecycle.rotation.steps import (
+    CaHistory,
+    CaKind,
+    RotationStep,
+    _ca_settings,
+    apply_step,
+    generate_secrets,
+    with_token,
+)
 from talos_stacks.machinery import client_certificate
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca, new_token
 from talos_stacks.machinery.secrets import KeyPair

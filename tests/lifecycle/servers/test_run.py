@@ -19,7 +19,7 @@ from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.servers.run import ServerControl
+from talos_stacks.lifecycle.servers import ServerControl
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.platforms.bare_metal.bmc import connect, diagnose_bmcs
@@ -166,11 +166,11 @@ async def test_silent_node_is_asked_again_before_a_power_cut(lab, bmc, monkeypat
             raise silent
         return answer
 
-    monkeypatch.setattr("talos_stacks.lifecycle.servers.run.identity_mismatch", identity_mismatch)
+    monkeypatch.setattr("talos_stacks.lifecycle.servers.identity_mismatch", identity_mismatch)
     monkeypatch.setattr(ServerControl, "_client", lambda _, node, __: nullcontext(node.name))
     monkeypatch.setattr(ServerControl, "_answer", AsyncMock(return_value=Answer.NOTHING))
     monkeypatch.setattr(ServerControl, "_prepare_boot", AsyncMock())
-    monkeypatch.setattr("talos_stacks.lifecycle.servers.run.has_ready_node", AsyncMock(return_value=False))
+    monkeypatch.setattr("talos_stacks.lifecycle.servers.has_ready_node", AsyncMock(return_value=False))
     monkeypatch.setenv(POWER_CYCLE, "small-worker")
     topology, lines = topology_in(lab, bmc(RUNNING)), []
     options = WaitOptions(timeout=0.5, report=lines.append)

@@ -9,7 +9,7 @@ import requests
 from talos_stacks.clients import redfish
 from talos_stacks.clients.redfish import Redfish, RedfishError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.servers.run import ServerControl
+from talos_stacks.lifecycle.servers import ServerControl
 from talos_stacks.topology import load
 from tests.lifecycle.servers.support import SECRETS, cluster_with
 

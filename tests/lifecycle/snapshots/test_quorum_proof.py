@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.lifecycle.health.quorum_loss import EtcdDataState
+from talos_stacks.lifecycle.health.etcd import EtcdDataState
 from talos_stacks.lifecycle.snapshots.restore import LEADERLESS_SECONDS, prove_quorum_loss
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError, UnreachableError
 

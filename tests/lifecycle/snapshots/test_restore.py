@@ -6,9 +6,9 @@ import pytest
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.models import ClusterMember
-from talos_stacks.lifecycle.health import etcd, quorum_loss
+from talos_stacks.lifecycle.health import etcd
+from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.health.members import EtcdCluster
-from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from tests.clients.talos import machines
@@ -24,9 +24,7 @@ def fail_before_start(machine):
 
 async def states(cluster, control_planes):
     async with wait_options(cluster).client_pool(cluster.credentials) as client_pool:
-        return {
-            node.machine.name: node.state for node in await quorum_loss.observe_cluster(client_pool, control_planes, ())
-        }
+        return {node.machine.name: node.state for node in await etcd.observe_cluster(client_pool, control_planes, ())}
 
 
 async def test_control_plane_outside_the_stack_file_is_found_by_discovery(monkeypatch):
@@ -52,7 +50,7 @@ async def test_member_that_started_without_quorum_serves_no_status(monkeypatch, 
     monkeypatch.setattr(Client, "etcd_status", AsyncMock(side_effect=TalosError("cp-1", Code.DEADLINE_EXCEEDED, "")))
     async with machines.cluster(1) as cluster, wait_options(cluster).client_pool(cluster.credentials) as client_pool:
         cluster.machines[0].services["etcd"] = ("Running", healthy)
-        assert (await quorum_loss.observe_node(client_pool, cluster.machines[0])).state is state
+        assert (await etcd.observe_node(client_pool, cluster.machines[0])).state is state
         assert EtcdCluster.of(await etcd.views(client_pool, cluster.machines)).has_quorum is quorum
 
 
@@ -64,7 +62,7 @@ async def test_failed_service_without_data_has_no_etcd_and_is_rebooted_not_wiped
             await etcd.existence([machine], cluster.credentials, wait_options=wait_options(cluster))
         ).exists is False
         async with wait_options(cluster).client_pool(cluster.credentials) as client_pool:
-            observed = await quorum_loss.observe_node(client_pool, machine)
+            observed = await etcd.observe_node(client_pool, machine)
         machine.before = lambda call: machine.services.update(etcd=("Preparing", False)) if call == "Reboot" else None
         await restore.wipe_etcd([observed], cluster.credentials, wait_options=wait_options(cluster))
     assert "Reboot" in machine.calls and "Reset" not in machine.calls

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
-from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.revision import with_new_revision

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation, changed, failures
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from tests.lifecycle.talos_upgrade.samples import TARGET, inputs
 
 

@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.node.config_markers import MARK, mark_as_tried
 from talos_stacks.lifecycle.node.open_records import nodes_by_address
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.updates import catch_up as module
-from talos_stacks.lifecycle.updates.found_work import found_work, with_config, with_found_work
+from talos_stacks.lifecycle.updates.drift import found_work, with_config, with_found_work
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.state import SIGNATURE_KEY, StateIndex
 from talos_stacks.state.deployed import Ahead, InstalledTalos

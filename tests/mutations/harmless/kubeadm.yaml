@@ -10,5 +10,5 @@ equivalent:
   talos_stacks/lifecycle/kubeadm_removal/successors.py:
     'wait_until_interoperable always Unmet(*unmet, waiting_for)': The operand is an Unmet, which is always true.
 wording:
-  talos_stacks/lifecycle/kubeadm_removal/openstack_ports.py:
+  talos_stacks/lifecycle/kubeadm_removal/machine.py:
     '_poll never isinstance(result, Unmet)': The wait is the same, but its messages do not say what it is for.

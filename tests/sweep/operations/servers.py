@@ -9,7 +9,7 @@ from talos_stacks.clients.redfish import RedfishError, RedfishSystem
 from talos_stacks.clients.talos.gen.resources_pb2 import SystemInformationSpec
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.servers import run
+from talos_stacks.lifecycle import servers
 from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE, BootIso
 from talos_stacks.topology import load
 from tests.cli.etcd_restore.project import node_entry
@@ -86,10 +86,10 @@ def _server_control(world):
     factory.__aenter__.return_value.register.return_value = BootIso.of(topology, node).schematic.id
     factory.__aenter__.return_value.range_status.return_value = HTTPStatus.PARTIAL_CONTENT
     factory.__aexit__.return_value = False
-    world.monkeypatch.setattr(run, "ImageFactory", lambda *_, **__: factory)
-    world.monkeypatch.setattr(run, "connect", lambda *_: world.bmc)
-    world.monkeypatch.setattr(run, "in_thread", world.bmc.call)
-    return partial(run.ServerControl, topology, node, {}, memory.credentials, memory.wait_options(), deployed=nodes)
+    world.monkeypatch.setattr(servers, "ImageFactory", lambda *_, **__: factory)
+    world.monkeypatch.setattr(servers, "connect", lambda *_: world.bmc)
+    world.monkeypatch.setattr(servers, "in_thread", world.bmc.call)
+    return partial(servers.ServerControl, topology, node, {}, memory.credentials, memory.wait_options(), deployed=nodes)
 
 
 def boot(world, has_config):
@@ -103,7 +103,7 @@ def boot(world, has_config):
 
     async def step():
         server = control()
-        if errors := await run.boot_together({server: True}):
+        if errors := await servers.boot_together({server: True}):
             raise OperationError(errors)
         await server.prepare_installation(AsyncMock())
 

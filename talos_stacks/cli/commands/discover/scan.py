@@ -82,7 +82,7 @@ def _undiscovered(cluster: Mapping[str, Any]) -> set[str]:
 
 
 async def _boot(topology: Topology, names: Collection[str], secrets: Mapping[str, str]) -> str:
-    from talos_stacks.lifecycle.servers.run import ServerControl, boot_together  # needs sushy
+    from talos_stacks.lifecycle.servers import ServerControl, boot_together  # needs sushy
 
     options = WaitOptions(timeout=topology.rollout.timeout, report=print_progress)
     nodes = (node for node in topology.nodes if node.name in names)

@@ -20,8 +20,8 @@ from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import ClusterContext, run_async
 from talos_stacks.engine.cluster.outages import CommandLock, own_keys, warn_about_erased_disks
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.health.polling import all_of, label
-from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.spec import NodeRef

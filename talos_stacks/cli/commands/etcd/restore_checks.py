@@ -15,7 +15,7 @@ from talos_stacks.core.console.terminal import print_progress, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.formats.records import former_checkpoint_name
 from talos_stacks.engine.cluster.context import ClusterContext
-from talos_stacks.lifecycle.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import content, settings
 from talos_stacks.lifecycle.snapshots.content import ClusterIdentity, Member, SnapshotVerifier, fingerprints
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot

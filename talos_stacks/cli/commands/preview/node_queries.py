@@ -24,7 +24,7 @@ from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_configs
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.updates.differences import DesiredConfigs, find_differences, unconfigured_members
-from talos_stacks.lifecycle.updates.found_work import with_found_work
+from talos_stacks.lifecycle.updates.drift import with_found_work
 from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.manual_edits import manual_edits
@@ -140,7 +140,7 @@ def query_configs(
 
 def query_takeovers(state: DeployedState, *, with_built_in: bool) -> list[str]:
     """Describe the takeovers. Only ``with_built_in`` contacts a cluster that has nothing but Talos's own manifests."""
-    from talos_stacks.lifecycle.manifests.survey import describe_takeovers  # slow to import
+    from talos_stacks.lifecycle.manifests.apply import describe_takeovers  # slow to import
 
     stored = state.manifests_resource
     if stored is None or not (with_built_in or stored.input("manifests")):

@@ -12,15 +12,15 @@ from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.health import etcd_maintenance, node_status
+from talos_stacks.lifecycle.health import cluster, etcd_maintenance
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.kubelet import Heartbeat, renewal_timeout
-from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
-from talos_stacks.lifecycle.kubeadm_removal.marker import has_unfinished_removal
+from talos_stacks.lifecycle.kubeadm_removal.machine import has_unfinished_removal
 from talos_stacks.lifecycle.manifests import unverified
-from talos_stacks.lifecycle.manifests.survey import describe_takeovers
+from talos_stacks.lifecycle.manifests.apply import describe_takeovers
 from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
@@ -93,7 +93,7 @@ async def observe_cluster(
 
         async def query_node(node: Node) -> NodeReport:
             async with slots:
-                return await node_status.query_node(client_pool, node)
+                return await cluster.query_node(client_pool, node)
 
         etcd, (kubernetes, rollouts), machines, open_ports, stale_vms = await asyncio.gather(
             etcd_maintenance.collect_report(client_pool, topology.members),

@@ -13,8 +13,8 @@ from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import ClusterContext
 from talos_stacks.findings import Finding
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
-from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.node.config_markers import trial_end
 from talos_stacks.lifecycle.updates.drift import NodeComparison
 from talos_stacks.lifecycle.updates.pending import PendingChanges

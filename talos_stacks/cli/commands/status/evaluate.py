@@ -11,8 +11,8 @@ from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, T
 from talos_stacks.clients.kubernetes.addons import NOT_USABLE
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.members import describe_unknown_member
-from talos_stacks.lifecycle.health.node_status import NodeReport
 from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, CommunitySupport, community_support

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from talos_stacks.engine.ports import port_forwards
-from talos_stacks.lifecycle.health.node_status import NodeReport
+from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import Topology

@@ -128,7 +128,7 @@ class ManifestSecretsResource(Resource):
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Write the Secrets."""
-        from talos_stacks.lifecycle.manifests.secrets import write_secrets
+        from talos_stacks.lifecycle.manifests.run import write_secrets
 
         return {"drift": await write_secrets(Secrets.of(inputs), call.credentials, call.report) or None}
 
@@ -214,7 +214,7 @@ class RotatedSecretsResource(Resource):
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Generate a CA or a token for each new rotation."""
-        from talos_stacks.lifecycle.rotation.generate import generate_secrets
+        from talos_stacks.lifecycle.rotation.steps import generate_secrets
 
         return generate_secrets(state, inputs)
 
@@ -229,7 +229,7 @@ class RotationResource(Resource):
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Run the remaining steps of the rotation."""
         from talos_stacks.lifecycle.rotation.ca import rotate
-        from talos_stacks.lifecycle.rotation.generate import CaHistory
+        from talos_stacks.lifecycle.rotation.steps import CaHistory
 
         control_planes, workers = (list(_machines(inputs[kind])) for kind in ("controlPlanes", "workers"))
         if control_planes:

@@ -16,6 +16,7 @@ from talos_stacks.core import progress, tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
+from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.lifecycle.kubeadm_removal import spec as kubeadm_spec
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.annotations import marker_in
@@ -25,7 +26,6 @@ from talos_stacks.lifecycle.node_removal.order import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membership
 from talos_stacks.lifecycle.talos_upgrade import spec as talos_upgrade_spec
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
-from talos_stacks.lifecycle.unknown import UNKNOWN
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
 from talos_stacks.state.properties import BACK, MACHINE
 

@@ -11,7 +11,7 @@ from functools import partial
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from talos_stacks.engine.plugin.resources.base import Call, Resource, Values, difference
-from talos_stacks.lifecycle.foundation_guard import spec as guard_spec
+from talos_stacks.lifecycle import foundation_guard as guard_spec
 from talos_stacks.lifecycle.images import spec as images_spec
 from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.inputs import check_inputs

@@ -1,4 +1,7 @@
-"""Bring the server of a new node into maintenance mode, eject its ISO afterward, and power off a retired server."""
+"""Bring a new node's server into maintenance mode through its BMC, eject its ISO, and power off a retired server.
+
+This module needs the optional dependency sushy.
+"""
 
 import asyncio
 import contextlib

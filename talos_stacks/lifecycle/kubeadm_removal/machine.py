@@ -1,15 +1,106 @@
-"""Detect whether a kubeadm machine is on, and power it off through OpenStack or by asking the operator."""
+"""Take a kubeadm machine out of service: mark its Node, release its OpenStack ports, and power it off.
+
+Pulumi stores nothing about a removal that did not finish, and OpenStack forgets the settings of a deleted pool member.
+"""
 
 import asyncio
+import json
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import partial
+from http import HTTPStatus
+from typing import Any, TypeVar
 
+from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.core import progress
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
+from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.platforms.openstack.kubeadm_servers import OpenStackServer, UnknownServerError
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.platforms.openstack.kubeadm_servers import OpenStackServer, Pending, ServerPorts, UnknownServerError
+
+REMOVAL = "talos-stacks.dev/removal"
+PoolMember = Mapping[str, Any]
+_SETTINGS = ("name", "admin_state_up", "weight", "backup", "subnet_id", "monitor_address", "monitor_port", "tags")
+"""Optional fields of Octavia's ``MemberPOST``. A kubelet can edit its Node, so the stack file gives the address."""
+
+
+def has_unfinished_removal(node: Node) -> bool:
+    """Return whether an update has begun to remove this kubeadm Node."""
+    return node.is_foreign and (REMOVAL in node.annotations or CORDON in node.annotations)
+
+
+def removal_annotation(node: Node, members: Iterable[PoolMember]) -> dict[str, str]:
+    """Return the annotation with these pool members, and with those that an earlier attempt has deleted."""
+    by_port = {member["protocol_port"]: _settings(member) for member in (*recorded_members(node), *members)}
+    return {REMOVAL: json.dumps({"members": list(by_port.values())}, sort_keys=True)}
+
+
+def recorded_members(node: Node) -> list[PoolMember]:
+    """Return the pool members that the machine had. The list is empty if the annotation is missing or invalid."""
+    try:
+        return [_settings(member) for member in json.loads(node.annotations[REMOVAL])["members"]]
+    except (LookupError, ValueError, TypeError, OverflowError, RecursionError):
+        return []
+
+
+def _settings(member: PoolMember) -> PoolMember:
+    port = int(member["protocol_port"])
+    return {"protocol_port": port, **{key: member[key] for key in _SETTINGS if member.get(key) is not None}}
+
+
+T = TypeVar("T")
+
+_ACCESS_HINT = "check that the stack's OpenStack credentials allow this"
+_HINTS: Mapping[int | None, str] = {
+    HTTPStatus.NOT_FOUND: "check `platform.loadBalancerPool` and `platform.region` in the stack file",
+    HTTPStatus.CONFLICT: "the load balancer is busy; see `openstack loadbalancer list`",
+}
+
+
+class ServerNetwork:
+    """Repeats the steps of ``ServerPorts`` until they are done. Methods raise NotReady and OperationError."""
+
+    def __init__(self, session: Session, machine: NodeRef, server: str, wait_options: WaitOptions) -> None:
+        self._has_pool = bool(session.cloud.pool)
+        self._machine = machine
+        self._ports = ServerPorts(session, server, machine.address)
+        self._wait_options = wait_options
+
+    async def pool_members(self) -> Sequence[PoolMember]:
+        """Return the machine's members in the stack's load balancer pool, if there is one."""
+        if not self._has_pool:
+            return []
+        return await self._poll(self._ports.list_members, "the members of the load balancer's pool")
+
+    async def rejoin_pool(self, members: Sequence[PoolMember]) -> None:
+        """Create those of the machine's former pool members that are missing, and wait until all are provisioned."""
+        await self._poll(partial(self._ports.add_members, members), "the machine to be added to the load balancer")
+
+    async def leave_pool(self) -> None:
+        """Remove the machine from the stack's load balancer pool, if there is one."""
+        if self._has_pool:
+            await self._poll(self._ports.remove_members, "the machine to be removed from the load balancer")
+
+    async def free_address(self) -> None:
+        """Release the machine's port."""
+        await self._poll(self._ports.release_port, "the machine's address to be free")
+
+    async def _poll(self, step: Callable[[], Awaitable[T | Pending]], what: str) -> T:
+        async def probe() -> T | Unmet:
+            try:
+                result = await step()
+            except CloudError as error:
+                result = Pending(str(error), _HINTS.get(error.status, _ACCESS_HINT), error.is_permanent)
+            if isinstance(result, Pending):
+                return Unmet(result.seen, result.hint, waiting_for=what, final=result.is_final)
+            return result
+
+        return await poll_until(self._machine, probe, self._wait_options)
+
 
 _PORTS = {2379: "etcd", KUBERNETES_API_PORT: "the API server", 10250: "the kubelet"}
 _CONNECT_TIMEOUT = 2.0  # seconds

@@ -1,1 +1,0 @@
-"""Boot bare-metal servers through their BMCs. Only ``run`` needs the optional dependency sushy."""
