@@ -47,6 +47,11 @@ from .runtime import unknown
 from .runtime.registry import FoundationNetwork, current_program
 from .update import new_cluster
 
+# The Scaleway SDK issues 300 warnings about its own classes when it is imported, and pytest would list them all.
+with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+    from . import foundation
+    from .foundation import lookup
+
 _CONSTANT_OUTPUTS: Mapping[str, Mapping[str, Any]] = {
     tokens.STACK_REFERENCE: {"outputs": {}, "secretOutputNames": []},
     "scaleway:instance/image:Image": {"state": "available"},
@@ -251,12 +256,6 @@ def _forget(name: str) -> None:
     parent, _, child = name.rpartition(".")
     if parent in sys.modules:  # `from parent import child` would find the attribute, and import nothing.
         vars(sys.modules[parent]).pop(child, None)
-
-
-# The Scaleway SDK issues 300 warnings about its own classes when it is imported, and pytest would list them all.
-with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-    from . import foundation
-    from .foundation import lookup
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,7 @@ _SCHEDULING = "allowSchedulingOnControlPlanes"
 
 
 def _describe_removal_steps(topology: Topology, *, voters: int | None) -> str:
-    """Describe the steps in order. ``voters`` is the number of remaining control planes, or None for a worker."""
+    """Describe a removal's steps. ``voters`` is the number of remaining control planes, or None for a worker."""
     timeout = topology.rollout.drain.timeout
     without_drain = "its pods are not evicted" if voters is None else "Talos evicts its pods (up to 300 s)"
     drain = f"it is drained (up to {timeout} s)" if timeout else without_drain

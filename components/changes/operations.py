@@ -32,7 +32,7 @@ _NODE_TYPES = (tokens.MEMBERSHIP, *_UPGRADE_TYPES)
 
 
 def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[str]:
-    """Return the name of each step. ``replaced`` has the nodes that the update erases and joins again."""
+    """Return the steps that only an etcd snapshot can undo. ``replaced`` has the nodes that are erased and rejoin."""
     migration, state = change.topology.migration, change.state
     steps = []
     if migration and any(_is_migrating(change, node) for node in migration.now):

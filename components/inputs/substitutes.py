@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator, Mapping
 from functools import cache
-from ipaddress import IPv4Network, IPv6Network, ip_interface, ip_network
+from ipaddress import ip_interface, ip_network
 from itertools import chain, count
 from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.core.trees import put, value_at, walk
 from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.machineconfig.cilium import Network, is_within
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology.node_ranges import expand_nodes, mapping
 from talos_stacks.topology.port_forwards import SPAN
@@ -16,7 +17,6 @@ from talos_stacks.topology.unknown_values import OutputKind, UnknownValues
 
 from .plan import validation_error
 
-Network = IPv4Network | IPv6Network
 _ELSEWHERE = {4: ip_network("198.18.0.0/16"), 6: ip_network("2001:2::/64")}
 """Parts of the ranges that are reserved for benchmarks."""
 _OTHER_LINKS = ip_network("198.19.128.0/17")
@@ -68,7 +68,7 @@ class Substitutes:
                 texts.add(value)
             if kind is OutputKind.NODE_NETWORK:
                 network = ip_network(value)
-                texts |= {f"{it[0]}/{network.prefixlen}" for it in self._addresses() if _is_within(it, [network])}
+                texts |= {f"{it[0]}/{network.prefixlen}" for it in self._addresses() if is_within(it, [network])}
         return UnknownValues(paths, frozenset((*texts, *invented)), invented)
 
     def _choose(self, path: Path, kind: OutputKind, stored: str | None) -> str:
@@ -88,7 +88,7 @@ class Substitutes:
             return _FORMS[kind].format(number=number, high=number // 256, low=number % 256)
         # A platform's load balancer needs exactly one of the list's addresses in a node network.
         networks = self._node_networks(path)
-        is_inside = kind is OutputKind.ADDRESS and not any(_is_within(it, networks) for it in _networks(siblings))
+        is_inside = kind is OutputKind.ADDRESS and not any(is_within(it, networks) for it in _networks(siblings))
         return self._address_in([*(networks if is_inside else ()), _ELSEWHERE[4]], path, None)
 
     def _address_of_next_family(self, path: Path, stored: str | None, siblings: list[Network]) -> str:
@@ -99,7 +99,7 @@ class Substitutes:
         return self._address_in(networks or anywhere, path, None if stored in self._taken else stored)
 
     def _address_in(self, networks: list[Network], path: Path, stored: str | None) -> str:
-        if stored and any(_is_within(it, networks) for it in _networks(stored)):
+        if stored and any(is_within(it, networks) for it in _networks(stored)):
             return stored
         for network in networks:
             if address := next(self._free.setdefault(network, self._unused(network)), None):
@@ -111,8 +111,8 @@ class Substitutes:
         """Return an address in a network with those gateways of the link that its other addresses do not reach."""
         link = value_at(self._values, path[:-2])
         gateways = _networks([mapping(route).get("via") for route in _as_list(link.get("routes"))])
-        left = [it for it in gateways if not (it.is_link_local or _is_within(it, _networks(link["addresses"])))]
-        if stored and stored not in link["addresses"] and all(_is_within(it, _networks(stored)) for it in left):
+        left = [it for it in gateways if not (it.is_link_local or is_within(it, _networks(link["addresses"])))]
+        if stored and stored not in link["addresses"] and all(is_within(it, _networks(stored)) for it in left):
             return stored
         network = self._covering(left) if left else _OTHER_LINKS
         return f"{self._address_in([network], path, None)}/{network.prefixlen}"
@@ -120,11 +120,11 @@ class Substitutes:
     def _node_network(self, path: Path, stored: str | None) -> str:
         """Return a network with those known addresses that the other node networks lack."""
         others = self._node_networks(path)
-        left = [address for address in self._addresses() if not _is_within(address, others)]
+        left = [address for address in self._addresses() if not is_within(address, others)]
         if stored and (earlier := _networks(stored)) and earlier[0] not in others:
             # A later entry of the list may take the rest.
             has_successor = isinstance(path[-1], int) and None in self._values["network"]["nodes"][path[-1] + 1 :]
-            if has_successor or all(_is_within(it, earlier) for it in left):
+            if has_successor or all(is_within(it, earlier) for it in left):
                 return stored
         if not left:
             is_dual_stack = any(len(_as_list(node.get("address"))) > 1 for node in self._nodes)
@@ -137,7 +137,7 @@ class Substitutes:
         """Return a network that has these addresses of the first one's family, and room for all nodes."""
         network = left[0].supernet(new_prefix=min(left[0].prefixlen, 24 if left[0].version == 4 else 64))
         same_family = [it for it in left if it.version == network.version]
-        while network.num_addresses < 2 * len(self._nodes) or not all(_is_within(it, [network]) for it in same_family):
+        while network.num_addresses < 2 * len(self._nodes) or not all(is_within(it, [network]) for it in same_family):
             network = network.supernet()
         return network
 
@@ -155,7 +155,7 @@ class Substitutes:
         networks = _networks(mapping(mapping(self._values.get("zones")).get(str(zone))).get("network"))
         networks = networks or _networks(site.get("nodes"))
         shared = _networks(site.get("vip") or site.get("gateway"))
-        return sorted(networks, key=lambda network: not any(_is_within(it, [network]) for it in shared))
+        return sorted(networks, key=lambda network: not any(is_within(it, [network]) for it in shared))
 
     def _unused(self, network: Network) -> Iterator[str]:
         """Start in the middle, where a patch is least likely to name an address. An earlier one is the last resort."""
@@ -195,7 +195,3 @@ def _parse(text: str) -> Network | None:
         return ip_interface(text).network
     except ValueError:
         return None
-
-
-def _is_within(inner: Network, networks: list[Network]) -> bool:
-    return any(inner.network_address in it and inner.broadcast_address in it for it in networks)

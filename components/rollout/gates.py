@@ -112,7 +112,7 @@ class Gates(RolloutPart):
     @cached_property
     def effects(self) -> "EffectGate":
         """The gate that waits until a config has taken effect."""
-        from .effect_gate import EffectGate
+        from .effect_gate import EffectGate  # not needed in a preview
 
         return EffectGate(self._context)
 

@@ -124,7 +124,7 @@ def _enforce(report: Report) -> None:
 
 
 class SuccessorGate(RolloutPart):
-    """Methods raise NotReady and KubernetesError.
+    """Ends a step of a migration only when its Talos node can take pods. Methods raise NotReady and KubernetesError.
 
     Pulumi records a join even if the wait after it fails. So each removal waits again for the nodes before it, and so
     does the end of the update. A change of a node that has joined passes none of these waits, as it may be the repair.

@@ -1,12 +1,4 @@
-"""Stop or correct an update whose state cannot be trusted, and read the saved plan that it must follow.
-
-After a failed update, a provider that is written with Terraform's plugin SDK returns the planned values as outputs.
-Pulumi stores them, and the provider compares the next inputs with those outputs. The same update would then find
-nothing to do and succeed, and reverting the change would undo something that never happened. Only a refresh reads the
-real values, and a program cannot start one.
-
-Terraform would mark them as tainted. Pulumi sends them an update instead, which succeeds without repairing anything.
-"""
+"""Stop or correct an update whose state cannot be trusted, and read the saved plan that it must follow."""
 
 import json
 from collections.abc import Collection, Sequence
@@ -115,6 +107,11 @@ def require_refresh_after_failure(
 ) -> None:
     """Raise ``pulumi.RunError`` if the last update of a resource has failed, and no refresh has followed.
 
+    After a failed update, a provider that is written with Terraform's plugin SDK returns the planned values as outputs.
+    Pulumi stores them, and the provider compares the next inputs with those outputs. The same update would then find
+    nothing to do and succeed, and reverting the change would undo something that never happened. Only a refresh reads
+    the real values, and a program cannot start one.
+
     A preview only warns, so that the pull request with the correction can be merged.
     """
     outage = outage or HostOutage()
@@ -150,7 +147,10 @@ def require_refresh_after_failure(
 
 
 def replace_failed_creates(resources: Sequence[Resource], retiring: Collection[str]) -> pulumi.ResourceTransformation:
-    """Return the transformation that replaces them. They hold no data, because nothing has used them.
+    """Return the transformation that replaces the resources that exist although their creation failed.
+
+    They hold no data, because nothing has used them. Terraform would mark them as tainted. Pulumi sends them an update
+    instead, which succeeds without repairing anything.
 
     Args:
         resources: The cluster's resources in the state.
@@ -182,7 +182,8 @@ async def check_new_credential(
 ) -> bool:
     """Return whether the config has another credential than the state. A foundation has no ``topology``.
 
-    Raises ``pulumi.RunError`` if the platform denies that credential access to the stack's resources.
+    Raises ``pulumi.RunError`` if the platform denies that credential access to the stack's resources. With it in the
+    state, the next refresh would drop them all.
     """
     state = StateIndex(resources)
     logins = replaced_logins(state, await _configured(config, topology))

@@ -1,18 +1,4 @@
-"""Migrate the previous state, so that an update changes only what it must.
-
-Reach the nodes through the stack's Talos endpoints or gateway port forwards. See ADR 47.
-
-Renew the client certificates in the state before they expire, without updating any resource. See ADR 36.
-
-Pulumi passes an ignored list to the provider as the state has it, and an empty item is no valid input.
-
-New nodes get none, because every resource makes a file or bucket backend write the whole state twice. A deletion would
-cost the same, show up in the preview, and fail for a protected component.
-
-An import leaves that protection, and so did the first update of earlier releases. Pulumi only lifts it from a resource
-that the program still registers, and a state migration may not change it. So the node leaves the cluster in this
-update, and its machine stays, unchanged and unprotected, until the next one.
-"""
+"""Migrate the previous state and keep what it has, so that an update changes only what it must."""
 
 import base64
 import copy
@@ -46,7 +32,7 @@ _FROM_KUBEADM = ("k8s", "k8s_aggregator", "k8s_service_account", "etcd", "bootst
 
 
 class AddressMapping:
-    """Sets up the address mapping of this process."""
+    """Lets this process reach the nodes through the stack's Talos endpoints or gateway port forwards (ADR 47)."""
 
     def __init__(self, topology: Topology) -> None:
         self._deployed: set[IPv4Address | IPv6Address] = set()
@@ -72,7 +58,7 @@ class AddressMapping:
 
 
 class CertRenewal:
-    """A state migration of ``Cluster`` that replaces client certificates that expire soon.
+    """A state migration of ``Cluster`` that replaces client certificates that expire soon (ADR 36).
 
     Every resource that calls a node has the certificate among its inputs. Pulumi compares inputs with the state only
     after migrations, so it finds no difference and touches no node. The certificate in the kubeconfig is renewed too,
@@ -153,12 +139,16 @@ def _replace_substrings(text: str, replacements: Mapping[str, str]) -> str:
 
 
 def has_disk_gaps(state: Sequence[Resource]) -> bool:
-    """Return whether the migration changes a state. Pulumi then rejects a saved plan, and options such as --replace."""
+    """Return whether `remove_disk_gaps` changes a state. Pulumi then rejects a saved plan and --replace."""
     return remove_disk_gaps(pulumi.StateMigrationArgs("", [dict(resource) for resource in state])) is not None
 
 
 def remove_disk_gaps(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
-    """Migrate the VMs. The first item stays, so that a data disk never counts as the system disk."""
+    """Remove the empty items that a refresh leaves in a VM's list of disks, for each disk that was detached.
+
+    Pulumi passes an ignored list to the provider as the state has it, and an empty item is no valid input. The first
+    item stays, so that a data disk never counts as the system disk.
+    """
     state = list(args.old_state)
     has_changed = False
     for index, resource in enumerate(state):
@@ -237,7 +227,11 @@ def _differences(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[tup
 def retain_components(
     state: Sequence[Resource], topology: Topology, *, cluster: pulumi.Resource, platform: pulumi.Resource
 ) -> list[pulumi.Resource]:
-    """Register the components in the state again, unless their node has left the topology."""
+    """Register the empty components that earlier releases had for each node, unless the node has left the topology.
+
+    New nodes get none, because every resource makes a file or bucket backend write the whole state twice. A deletion
+    would cost the same, show up in the preview, and fail for a protected component.
+    """
     index = StateIndex(state)
     retained: list[pulumi.Resource] = []
     for type_token, parent in ((BARE_METAL_NODE, platform), (MACHINE_CONFIG, cluster)):
@@ -252,7 +246,12 @@ def retain_components(
 
 
 def protected_retiring_nodes(topology: Topology, resources: Sequence[Resource]) -> list[Node]:
-    """Return the retiring nodes that have a protected resource on the platform."""
+    """Return the retiring nodes that have a protected resource on the platform.
+
+    An import leaves that protection, and so did the first update of earlier releases. Pulumi only lifts it from a
+    resource that the program still registers, and a state migration may not change it. So the node leaves the cluster
+    in this update, and its machine stays, unchanged and unprotected, until the next one.
+    """
     protected = [resource for resource in StateIndex(resources) if resource.is_protected]
     return [node for node in topology.retiring if any(resource.is_part_of_node(node.name) for resource in protected)]
 

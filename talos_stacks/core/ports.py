@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 TALOS_API_PORT = 50000
 KUBERNETES_API_PORT = 6443
+KUBEPRISM_PORT = 7445
 
 
 @dataclass(frozen=True)

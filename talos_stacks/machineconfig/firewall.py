@@ -18,6 +18,7 @@ from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.access import port_range
 
 DEFAULT_ACTION_KIND = "NetworkDefaultActionConfig"
 RULE_KIND = "NetworkRuleConfig"
@@ -129,18 +130,13 @@ def _read_rules(*rules: Document, blocks: bool) -> RuleSet:
 
 def _rule(document: Document) -> NetworkRule:
     selector, entries = document.values.get("portSelector") or {}, document.values.get("ingress", ())
-    ports = tuple(_ports(port) for port in selector.get("ports", ()))
+    ports = tuple(port_range(port) for port in selector.get("ports", ()))
     return NetworkRule(document.title, selector.get("protocol", ""), ports, _spans(entries))
 
 
 def _spans(entries: IngressEntries) -> tuple[tuple[Span, Span | None], ...]:
     subnets = ((entry["subnet"], entry.get("except")) for entry in entries if entry.get("subnet"))
     return tuple((network_span(subnet), network_span(excluded) if excluded else None) for subnet, excluded in subnets)
-
-
-def _ports(port: int | str) -> range:
-    first, _, last = str(port).partition("-")
-    return range(int(first), int(last or first) + 1)
 
 
 def _within(client: Span, subnet: Span) -> bool:

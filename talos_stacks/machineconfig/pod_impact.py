@@ -15,11 +15,12 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.ports import KUBEPRISM_PORT, KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.firewall import DEFAULT_ACTION_KIND, NetworkRule, RuleSet, network_span
 from talos_stacks.machineconfig.immutable_fields import location_of_change
 from talos_stacks.machineconfig.paths import ConfigPath, kind_of, values_by_title
+from talos_stacks.machineconfig.version_changes.conditions import MOUNTED_KINDS, NAMESERVERS
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.role import ROLE_ANNOTATION
@@ -69,9 +70,7 @@ _SYSTEM_PORTS = frozenset((TALOS_API_PORT, KUBERNETES_API_PORT, 2379, 2380, 1025
 """With etcd, the kubelet and trustd. No pod listens on these, and ``firewall-locks-out`` checks who may reach them."""
 _EVERYONE = (network_span("0.0.0.0/0"), network_span("::/0"))
 _HOST_DNS = ("machine", "features", "hostDNS")
-_NAMESERVERS = ("machine", "network", "nameservers")
 _KUBE_PRISM = ("machine", "features", "kubePrism")
-_KUBE_PRISM_PORT = 7445
 _KUBESPAN = ("machine", "network", "kubespan")
 _FLANNEL = "KubeFlannelCNIConfig"
 _NETWORK_POLICIES = ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled")
@@ -84,7 +83,6 @@ _OF_CONTROL_PLANES = (
     "node.kubernetes.io/exclude-from-external-load-balancers",
 )
 """These follow ``allowSchedulingOnControlPlanes``, which has its own rule, and only some forms spell them out."""
-_MOUNTED_KINDS = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
 _KUBELET_MOUNTS = ("machine", "kubelet", "extraMounts")
 _VOLUMES = "/var/mnt/"
 """Talos itself shows the kubelet what is mounted here (system/services/kubelet.go)."""
@@ -303,19 +301,18 @@ def _find_lost_resolvers(pair: ConfigPair) -> Iterator[PodImpact]:
     old_forwards, new_forwards = (
         get(settings, "enabled") and get(settings, "forwardKubeDNSToHost") for settings in pair.values(*_HOST_DNS)
     )
-    old, new = (set(servers or ()) for servers in pair.values(*_NAMESERVERS))
+    old, new = (set(servers or ()) for servers in pair.values(*NAMESERVERS))
     if old_forwards and not new_forwards:
         consequence = "no longer serves CoreDNS, whose running pods then resolve no name outside the cluster"
         yield pair.impact(_HOST_DNS, consequence, hint)
     elif not old_forwards and old - new:
-        yield pair.impact(_NAMESERVERS, "loses a server that the running pods of CoreDNS keep using", hint)
+        yield pair.impact(NAMESERVERS, "loses a server that the running pods of CoreDNS keep using", hint)
 
 
 def _find_moved_kube_prism(pair: ConfigPair) -> Iterator[PodImpact]:
     """Find a KubePrism that stops listening on its port."""
     old, new = (
-        get(settings, "enabled") and (get(settings, "port") or _KUBE_PRISM_PORT)
-        for settings in pair.values(*_KUBE_PRISM)
+        get(settings, "enabled") and (get(settings, "port") or KUBEPRISM_PORT) for settings in pair.values(*_KUBE_PRISM)
     )
     if old and old != new:
         consequence = (
@@ -395,7 +392,7 @@ def find_lost_storage(pair: ConfigPair) -> Iterator[PodImpact]:
     old, new = values_by_title(pair.old), values_by_title(pair.new)
     hint = "first move the pods and the data that use it"
     for title in old:
-        if kind_of(title) not in _MOUNTED_KINDS:
+        if kind_of(title) not in MOUNTED_KINDS:
             continue
         if title not in new:
             consequence = "is removed, so Talos unmounts the volume, and pods that start afterward do not find its data"

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from operator import methodcaller
 from typing import Any
 
+from talos_stacks.core.ports import KUBEPRISM_PORT
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD
 from talos_stacks.machineconfig.impact import IMAGES, NO_KEXEC
@@ -25,7 +26,6 @@ from talos_stacks.topology.talos_access import NAMESPACE
 
 _GENERATED_DISK = "/dev/sda"
 """The default that Talos generates for machine.install.disk. A diskSelector takes precedence."""
-_KUBEPRISM_PORT = 7445
 _INTERFACES = "machine.network.interfaces"
 _LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig", "BridgeConfig")
 
@@ -288,10 +288,10 @@ def _kubeprism(facts: NodeFacts) -> Iterator[Setting]:
     uses = {
         "network.kubeProxy": not facts.topology.network.kube_proxy,
         "manifests.folders": "scaleway" in manifests.folders,
-        "manifests.charts": any(str(_KUBEPRISM_PORT) in str(chart.values) for chart in manifests.charts.values()),
+        "manifests.charts": any(str(KUBEPRISM_PORT) in str(chart.values) for chart in manifests.charts.values()),
     }
     for key in filter(uses.get, uses):
-        form = _field("machine.features.kubePrism", {"enabled": True, "port": _KUBEPRISM_PORT})
+        form = _field("machine.features.kubePrism", {"enabled": True, "port": KUBEPRISM_PORT})
         yield _setting(key, "all/31-kubeprism", form, is_implied=True)
 
 

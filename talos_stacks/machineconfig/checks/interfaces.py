@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, KIND_BY_INTERFACE_KEY
+from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, INTERFACES, KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Entry
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
@@ -18,7 +18,6 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value
 from talos_stacks.topology.links import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 
-_INTERFACES = ("machine", "network", "interfaces")
 _LOGICAL = ("bond", "bridge", "dummy", "wireguard")
 _PHYSICAL_LINK_KINDS = ("LinkConfig", "DHCPv4Config", "DHCPv6Config")
 _LINK_NAME_KEYS = {**dict.fromkeys(_PHYSICAL_LINK_KINDS, "name"), "VLANConfig": "parent", "Layer2VIPConfig": "link"}
@@ -37,7 +36,7 @@ def check_duplicate_interfaces(node_patches: NodePatches) -> Iterator[Finding]:
     Talos does not merge entries that use a deviceSelector.
     """
     selected: dict[str, list[tuple[PatchPart, Entry]]] = {}
-    for part, interfaces in node_patches.fields(*_INTERFACES):
+    for part, interfaces in node_patches.fields(*INTERFACES):
         yield from _duplicate_names(node_patches, part, interfaces.retained_items, "interface", lambda name: name.text)
         for entry in interfaces.retained_items:
             selector = entry.get("deviceSelector")
@@ -143,7 +142,7 @@ def _link_names(part: PatchPart) -> Iterator[str]:
 
 def interface_entries(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
     """Yield every entry of machine.network.interfaces."""
-    for part, interfaces in node_patches.fields(*_INTERFACES):
+    for part, interfaces in node_patches.fields(*INTERFACES):
         for entry in interfaces.retained_items:
             yield part, entry
 

@@ -14,6 +14,7 @@ from functools import partial
 from ipaddress import ip_interface
 from typing import Any
 
+from talos_stacks.core.ports import KUBEPRISM_PORT
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.disk_settings import cel_comparison, install_expression
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
@@ -363,7 +364,7 @@ def _kube_prism(row: MovedField, value: Any, _: Path) -> list[Put]:
     prism = _as_map(value, "enabled port")
     if not _is_true(prism.get("enabled", True)):
         return [deletion(row.kind)]
-    return [Put(row.kind, ("port",), prism.get("port") or 7445)]
+    return [Put(row.kind, ("port",), prism.get("port") or KUBEPRISM_PORT)]
 
 
 def _talos_api_access(row: MovedField, value: Any, _: Path) -> list[Put]:

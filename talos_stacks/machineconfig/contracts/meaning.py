@@ -24,7 +24,7 @@ from talos_stacks.machineconfig.contracts.conversion import (
 from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machineconfig.model import PATCH
-from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machinery.base import AUDIT_POLICY, default_pod_network
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
@@ -100,7 +100,7 @@ def in_documents(documents: Documents, stays: Callable[[Path], bool] = lambda _:
     result = _documents_of(moves)
     for title, values in documents.items():
         own = {key: deep_copy(value) for key, value in values.items() if key not in ("apiVersion", "kind", "name")}
-        if _kind(title) in _MERGED_KINDS:
+        if kind_of(title) in _MERGED_KINDS:
             put_into(result.setdefault(title, {}), (), own)
         elif title != MAIN:
             result[title] = own
@@ -108,7 +108,7 @@ def in_documents(documents: Documents, stays: Callable[[Path], bool] = lambda _:
     for kind in ("KubeNodeConfig", *(() if stays(_HOST_DNS) else ("ResolverConfig",))):
         result.setdefault(kind, {})
     if not _is_control_plane(documents):
-        return {title: values for title, values in result.items() if _kind(title) not in _IGNORED_BY_WORKERS}
+        return {title: values for title, values in result.items() if kind_of(title) not in _IGNORED_BY_WORKERS}
     _complete_control_plane(result, documents)
     if not stays(("cluster", "secretboxEncryptionSecret")):
         result.setdefault(ENCRYPTION_KIND, {"config": _encryption(result[MAIN].get("cluster") or {})})
@@ -123,7 +123,7 @@ def meaning(documents: Documents) -> Meaning:
     result[BEHAVIOR] = {
         "ukiCmdline": "UnattendedInstallConfig" in documents
         or bool(get(documents, MAIN, "machine", "install", "grubUseUKICmdline")),
-        "defaultDhcp": not any(_kind(title) in LINK_KINDS for title in documents if _is_link_or_dhcp(title)),
+        "defaultDhcp": not any(kind_of(title) in LINK_KINDS for title in documents if _is_link_or_dhcp(title)),
     }
     if _is_control_plane(documents):
         _normalize_control_plane(result, documents)
@@ -132,15 +132,11 @@ def meaning(documents: Documents) -> Meaning:
     normalize_masks(result, is_control_plane=_is_control_plane(documents))
     for step in _STEPS:
         step(result)
-    return {title: _pruned({**_DEFAULTS.get(_kind(title), {}), **values}) for title, values in result.items()}
-
-
-def _kind(title: str) -> str:
-    return title.partition("/")[0]
+    return {title: _pruned({**_DEFAULTS.get(kind_of(title), {}), **values}) for title, values in result.items()}
 
 
 def _is_link_or_dhcp(title: str) -> bool:
-    return _kind(title) not in (ALIAS_KIND, "Layer2VIPConfig")
+    return kind_of(title) not in (ALIAS_KIND, "Layer2VIPConfig")
 
 
 def _is_control_plane(documents: Documents) -> bool:
@@ -197,7 +193,7 @@ def _normalize_worker(result: Meaning) -> None:
 def _normalize_control_plane(result: Meaning, documents: Documents) -> None:
     server, endpoint = result["KubeAPIServerConfig"], get(result, "KubeClusterConfig", "endpoint") or ""
     server["certExtraSANs"] = sorted({*(server.get("certExtraSANs") or ()), urlsplit(endpoint).hostname or ""})
-    order = [title for title in result if _kind(title) == "KubeAuthorizerConfig"]
+    order = [title for title in result if kind_of(title) == "KubeAuthorizerConfig"]
     has_proxy = get(result, "KubeProxyConfig", "enabled") is not False
     result[BEHAVIOR] |= {"authorizerOrder": order, "kubeProxyConfigFile": has_proxy and "KubeProxyConfig" in documents}
 
@@ -223,7 +219,7 @@ def _complete_api_server(result: Meaning, documents: Documents) -> None:
         return
     server["startupProbes"] = False
     result["KubeAuthenticationConfig"] = {"configuration": _authentication(server)}
-    authorizers = [(title, result.pop(title)) for title in list(result) if _kind(title) == "KubeAuthorizerConfig"]
+    authorizers = [(title, result.pop(title)) for title in list(result) if kind_of(title) == "KubeAuthorizerConfig"]
     for position, kind in enumerate(("Node", "RBAC")):
         if all(values.get("type") != kind for _, values in authorizers):
             authorizers.insert(position, (f"KubeAuthorizerConfig/{kind.lower()}", {"type": kind}))
@@ -252,11 +248,11 @@ def _encryption(cluster: dict[str, Any]) -> dict[str, Any]:
 
 def _name_links_by_selector(result: Meaning) -> None:
     """Replace each alias with its selector, and drop the documents that only name a link."""
-    aliases = [title for title in result if _kind(title) == ALIAS_KIND]
+    aliases = [title for title in result if kind_of(title) == ALIAS_KIND]
     names = {
         title.partition("/")[2]: f"({_sorted_terms(get(result.pop(title), 'selector', 'match'))})" for title in aliases
     }
-    for title in [title for title in result if _kind(title) in LINK_KINDS]:
+    for title in [title for title in result if kind_of(title) in LINK_KINDS]:
         values, (kind, _, name) = result.pop(title), title.partition("/")
         for key in values.keys() & {"parent", "link"}:
             values[key] = names.get(values[key], values[key])
@@ -270,14 +266,14 @@ def _name_links_by_selector(result: Meaning) -> None:
 
 
 def _name_manifests_by_url(result: Meaning) -> None:
-    for title in [title for title in result if _kind(title) == "KubeExternalManifestConfig"]:
+    for title in [title for title in result if kind_of(title) == "KubeExternalManifestConfig"]:
         values = result.pop(title)
         result[f"KubeExternalManifestConfig/{manifest_name(values.get('url', ''))}"] = values
 
 
 def _normalize_mirrors(result: Meaning) -> None:
     for title in result:
-        for endpoint in result[title].get("endpoints", ()) if _kind(title) == "RegistryMirrorConfig" else ():
+        for endpoint in result[title].get("endpoints", ()) if kind_of(title) == "RegistryMirrorConfig" else ():
             endpoint.setdefault("overridePath", False)
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.model import project_path
@@ -236,10 +237,6 @@ def _around_difference(values: Sequence[Any]) -> tuple[str, str, list[Any]]:
 _INSTALLER = ("machine", "install", "image")
 _INSTALL_DISK = ("machine", "install", "diskSelector", "match")
 _ENDPOINT = ("cluster", "controlPlane", "endpoint")
-_KUBERNETES_IMAGES = (
-    ("machine", "kubelet", "image"),
-    *(("cluster", part, "image") for part in ("apiServer", "controllerManager", "scheduler", "proxy")),
-)
 _LINK_NAME_KEYS = ("interface", "name", "link", "parent")
 _KUBERNETES, _VIP = "cluster.versions.kubernetes", "cluster.network.vip"
 VARIABLES = (
@@ -311,7 +308,7 @@ class Bindings:
             return Expression(variable) if value == current else self._until_changed(value, variable, current, variable)
         if field == _ENDPOINT:
             return self._until_changed(value, "cluster.endpoint.url", topology.endpoint.url, "cluster.endpoint.url")
-        if field not in _KUBERNETES_IMAGES:
+        if field not in IMAGES:
             return None
         version, reference = str(topology.versions.kubernetes), ImageRef.parse(value)
         repository = reference.repository

@@ -15,6 +15,7 @@ from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machinery import Bundle, generate_configuration
+from talos_stacks.machinery.generate import MACHINE_TYPES
 from talos_stacks.migration.talos.derive_patches import DISKS, difference
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import Bindings, NodeData
@@ -24,7 +25,6 @@ from talos_stacks.migration.talos.units import Key, Share, units_of
 from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector
 from talos_stacks.topology import Topology
 
-_TYPES = ("controlplane", "worker")
 _Rendered = tuple[NodeFacts, Documents, Documents]
 """A node, with its generated config and the wanted one."""
 
@@ -62,7 +62,7 @@ def _join_links(files: Mapping[str, Section]) -> Iterator[Join]:
     """Put the links of both machine types into one file in all/, with a section for each."""
     by_name: dict[str, list[str]] = {}
     for file, section in files.items():
-        if section.scope in (Scope(folder, needs_custom_links=True) for folder in (ALL, *_TYPES)):
+        if section.scope in (Scope(folder, needs_custom_links=True) for folder in (ALL, *MACHINE_TYPES)):
             by_name.setdefault(file.rpartition("/")[2], []).append(file)
     for name, own in by_name.items():
         target = f"patches/{ALL}/{name}"

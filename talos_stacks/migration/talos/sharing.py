@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.machineconfig.checks.machine import CONTROL_PLANE_FIELDS, KERNEL_ARGUMENTS
+from talos_stacks.machineconfig.contracts.conversion import HOSTNAME
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of, leaves
 from talos_stacks.machineconfig.redaction import is_machine_secret
 from talos_stacks.machinery.values import get
@@ -31,7 +32,6 @@ from talos_stacks.migration.yaml_writer import Expression
 from talos_stacks.topology import Topology
 from talos_stacks.topology.role import worker_may_set
 
-_HOSTNAME = ("machine", "network", "hostname")
 _INSTALL_FIELDS = tuple(("machine", "install", name) for name in ("disk", "diskSelector", "image"))
 _INSTALL_KEYS = ("match", "image")
 """The keys of an UnattendedInstallConfig that name the node's disk and installer."""
@@ -54,7 +54,7 @@ def is_identity(unit: Unit) -> bool:
     """
     first = unit.settings[0]
     values = [leaf for setting in unit.added for leaf in leaves({"": setting.value})]
-    if first.title == "HostnameConfig" or (first.title, first.path) == (MAIN, _HOSTNAME):
+    if first.title == "HostnameConfig" or (first.title, first.path) == (MAIN, HOSTNAME):
         return not any(isinstance(value, Expression) and NAME in value.text for _, value in values)
     if first.title == "UnattendedInstallConfig":
         own = [value for path, value in values if path[-1] in _INSTALL_KEYS]
