@@ -16,7 +16,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.address_move.locate import Location, locate, require_vacant
 from talos_stacks.lifecycle.address_move.run import NodeMove
 from talos_stacks.lifecycle.address_move.spec import Move
-from talos_stacks.lifecycle.health.kubelet import renewal_timeout
+from talos_stacks.lifecycle.health.lease import renewal_timeout
 from talos_stacks.lifecycle.health.polling import warn
 from talos_stacks.lifecycle.node.lease_gate import LeaseReader
 from talos_stacks.lifecycle.node.spec import NodeRef

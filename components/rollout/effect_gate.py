@@ -12,7 +12,7 @@ import pulumi
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.core.concurrency import Once
 from talos_stacks.findings import join_names, parse_path
-from talos_stacks.lifecycle.health.kubelet import renewal_timeout
+from talos_stacks.lifecycle.health.lease import renewal_timeout
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, label, retry_unknown
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection

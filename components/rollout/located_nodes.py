@@ -14,7 +14,7 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS
-from talos_stacks.lifecycle.health.kubelet import renewal_timeout
+from talos_stacks.lifecycle.health.lease import renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions, assume, find_failing, retry_unknown
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership

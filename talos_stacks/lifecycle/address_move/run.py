@@ -37,7 +37,7 @@ from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
 from talos_stacks.lifecycle.health.conditions import Condition, Unmet, healthy_node
 from talos_stacks.lifecycle.health.etcd_alarms import active_alarms
 from talos_stacks.lifecycle.health.identity import require_own_member
-from talos_stacks.lifecycle.health.kubelet import renewal_timeout
+from talos_stacks.lifecycle.health.lease import renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, wait, warn
 from talos_stacks.lifecycle.node import config_trial
 from talos_stacks.lifecycle.node.config_markers import trial_end

@@ -12,9 +12,8 @@ Source: pkg/kubelet/kubelet.go and component-helpers/apimachinery/lease/controll
 import contextlib
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
-from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError, redact
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec
@@ -22,7 +21,7 @@ from talos_stacks.clients.talos.gen.resources_pb2 import KubeletSpecSpec
 from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.models import Service
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.lifecycle.health import clocks, propagation
+from talos_stacks.lifecycle.health import propagation
 from talos_stacks.lifecycle.health.propagation import changed_since, is_pending
 from talos_stacks.lifecycle.health.unmet import Unmet
 
@@ -97,31 +96,3 @@ async def with_last_error(client: Client, kubelet: Service, unmet: Unmet) -> Unm
         specs = (await client.resources(KUBELET.namespace, KUBELET.resource)).values()
         final = any(rejects_flag(error, KubeletSpecSpec.FromString(spec.spec).args) for spec in specs)
     return replace(unmet, seen=f"{unmet.seen}; its last error: {error}", final=final)
-
-
-DEFAULT_DURATION = 40
-"""The default of nodeLeaseDurationSeconds."""
-_DURATION = ("machine", "kubelet", "extraConfig", "nodeLeaseDurationSeconds")
-
-
-@dataclass(frozen=True)
-class Heartbeat:
-    """A Node and the last renewal of its Lease, as Unix time on the node's clock. That is 0 without a Lease."""
-
-    node: nodes.Node
-    renewed: float
-
-    async def age(self, client: Client) -> float | None:
-        """Return the seconds since the renewal by the node's own clock, or None if that cannot be read."""
-        now = await clocks.node_time(client)
-        return now.timestamp() + 1 - self.renewed if now else None  # The node's time is rounded down.
-
-
-def renewal_timeout(config: str) -> float:
-    """Return the seconds within which a working kubelet with this machine config renews its Lease: two intervals."""
-    duration = None
-    if _DURATION[-1] in config:  # Few configs have the key, and the parser is slow to import and to run.
-        from talos_stacks.machinery import parse_configuration
-
-        duration = parse_configuration(config, lenient=True).find(*_DURATION)
-    return max(DEFAULT_DURATION, duration if isinstance(duration, int) else 0) / 2

@@ -19,7 +19,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core.concurrency import Once, hedged
 from talos_stacks.lifecycle.health import etcd_alarms, kubelet
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet, in_maintenance
-from talos_stacks.lifecycle.health.kubelet import Heartbeat, renewal_timeout
+from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.lifecycle.health.polling import (
     ONE_SLOW_TRY,
     QUICK_PROBE,

@@ -133,7 +133,7 @@ async def cluster(deployed, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.SETTLE", 0.3)
     monkeypatch.setattr("talos_stacks.lifecycle.rollout.effects.RETRY_SECONDS", 0)
     monkeypatch.setattr("talos_stacks.lifecycle.rollout.scheduler.HEAD_START", 0)  # No other node asks for a slot.
-    monkeypatch.setattr("talos_stacks.lifecycle.health.kubelet.DEFAULT_DURATION", 6)
+    monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 6)
     monkeypatch.delenv(SKIP, raising=False)
     await deployed.reset()
     return deployed

@@ -13,7 +13,7 @@ from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.gates import Gates
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.health.kubelet import Heartbeat
+from talos_stacks.lifecycle.health.lease import Heartbeat
 from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.node import lease_gate
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
@@ -111,7 +111,7 @@ async def trio(tmp_path_factory):
 @pytest.fixture
 def lab(trio, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.SETTLE", 0.3)
-    monkeypatch.setattr("talos_stacks.lifecycle.health.kubelet.DEFAULT_DURATION", 6)
+    monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 6)
     return trio
 
 

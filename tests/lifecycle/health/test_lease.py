@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.lifecycle.health.kubelet import renewal_timeout
+from talos_stacks.lifecycle.health.lease import renewal_timeout
 
 
 @pytest.mark.parametrize(

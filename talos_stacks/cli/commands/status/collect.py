@@ -15,7 +15,7 @@ from talos_stacks.core import tokens
 from talos_stacks.lifecycle.health import cluster, etcd_maintenance
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
-from talos_stacks.lifecycle.health.kubelet import Heartbeat, renewal_timeout
+from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
 from talos_stacks.lifecycle.kubeadm_removal.machine import has_unfinished_removal
