@@ -21,7 +21,7 @@ from talos_stacks.machinery.releases.talos_features import (
 from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1
 
-POD_SECURITY = {
+_POD_SECURITY = {
     "apiVersion": "pod-security.admission.config.k8s.io/v1alpha1",
     "kind": "PodSecurityConfiguration",
     "defaults": {
@@ -41,67 +41,8 @@ ANONYMOUS_AUTH = {"enabled": True, "conditions": [{"path": path} for path in ("/
 """Anonymous authentication as Talos configures it: allowed only for the API server's health endpoints."""
 _COMPONENTS = ("apiserver", "controller-manager", "scheduler", "proxy")
 
-
-def machine_documents(installer: str, disk: str, bundle: Bundle) -> list[Document]:
-    """Return the documents that are unrelated to Kubernetes."""
-    selector = {"match": f'disk.dev_path == "{disk}"'}
-    return [
-        document("DiscoveryServiceConfig", name="default", endpoint="https://discovery.talos.dev/"),
-        document("DiscoveryIdentityConfig", clusterID=bundle.cluster_id, clusterSecret=bundle.cluster_secret),
-        document(
-            "UnattendedInstallConfig",
-            installer={"image": installer},
-            provisioning={"diskSelector": selector, "wipe": False},
-        ),
-        document("ResolverConfig", hostDNS={"enabled": True, "forwardKubeDNSToHost": True}),
-        document("VolumeConfig", name="EPHEMERAL", mount={"secure": True}),
-        document("FilesystemTrimConfig", interval="168h0m0s"),
-        document("SecurityProfileConfig", workloadIsolation=True),
-        document("HostnameConfig", auto="stable"),
-    ]
-
-
-def node_documents(
-    machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle
-) -> list[Document]:
-    """Return the Kubernetes documents that every node has. The arguments are those of ``base_documents``."""
-    node: dict[str, Any] = {}
-    authority: dict[str, Any] = {"acceptedCAs": [bundle.k8s.crt]}
-    if machine_type == "controlplane":
-        labels = {_CONTROL_PLANE_ROLE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
-        node = {"labels": labels, "taints": {_CONTROL_PLANE_ROLE: "NoSchedule"}}
-        authority = {"issuingCA": _pem_pair(bundle.k8s)}
-    kubelet = image_field("ghcr.io/siderolabs/kubelet", kubernetes)
-    return [
-        document("KubeClusterConfig", clusterName=cluster_name, endpoint=parse_go_url(endpoint).text),
-        document("KubeNodeConfig", **node),
-        document("KubeletConfig", **kubelet, defaultRuntimeSeccompProfileEnabled=True),
-        document("KubeNetworkConfig", **default_pod_network()),
-        document("KubeAPIServerCAConfig", **authority),
-        document("KubePrismConfig", port=7445),
-    ]
-
-
-def control_plane_documents(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
-    """Return the documents for the control plane components."""
-    issuer = {"privateKey": bundle.k8s_service_account.key, "issuerURL": parse_go_url(endpoint).text}
-    images = {name: image_field(f"registry.k8s.io/kube-{name}", kubernetes) for name in _COMPONENTS}
-    return [
-        document("KubeAggregatorCAConfig", issuingCA=_pem_pair(bundle.k8s_aggregator)),
-        document("KubeAdmissionControlConfig", name="PodSecurity", configuration=POD_SECURITY),
-        document("KubeAuditPolicyConfig", configuration=AUDIT_POLICY),
-        document("KubeAuthenticationConfig", configuration={"anonymous": ANONYMOUS_AUTH, "jwt": []}),
-        document("KubeAuthorizerConfig", name="node", type="Node"),
-        document("KubeAuthorizerConfig", name="rbac", type="RBAC"),
-        document(ENCRYPTION_KIND, config=encryption_config(providers_of(bundle))),
-        document("KubeServiceAccountConfig", issuer=issuer),
-        document("KubeAPIServerConfig", **images["apiserver"]),
-        document("KubeControllerManagerConfig", **images["controller-manager"]),
-        document("KubeSchedulerConfig", **images["scheduler"]),
-        document("KubeProxyConfig", **images["proxy"]),
-        document("KubeFlannelCNIConfig", backendType="vxlan", backendPort=4789),
-        document("KubeCoreDNSConfig", enabled=True),
-    ]
+INSTALLER = "ghcr.io/siderolabs/installer:v1.13.0"
+_DISK = "/dev/sda"
 
 
 def default_pod_network() -> dict[str, Any]:
@@ -109,17 +50,13 @@ def default_pod_network() -> dict[str, Any]:
     return {"dnsDomain": "cluster.local", "podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]}
 
 
-def image_field(name: str, kubernetes: str) -> dict[str, str]:
+def _image_field(name: str, kubernetes: str) -> dict[str, str]:
     """Return the image field of a Kubernetes component, or an empty dict if there is no version."""
     return {"image": f"{name}:v{kubernetes}"} if kubernetes else {}
 
 
 def _pem_pair(pair: KeyPair) -> dict[str, str]:
     return {"cert": pair.crt, "key": pair.key}
-
-
-INSTALLER = "ghcr.io/siderolabs/installer:v1.13.0"
-_DISK = "/dev/sda"
 
 
 def base_documents(
@@ -135,9 +72,9 @@ def base_documents(
         }
         return [
             _v1alpha1_document(machine, cluster),
-            *machine_documents(INSTALLER, _DISK, bundle),
-            *node_documents(machine_type, cluster_name, endpoint, kubernetes, bundle),
-            *(control_plane_documents(endpoint, kubernetes, bundle) if controlplane else ()),
+            *_machine_documents(INSTALLER, _DISK, bundle),
+            *_node_documents(machine_type, cluster_name, endpoint, kubernetes, bundle),
+            *(_control_plane_documents(endpoint, kubernetes, bundle) if controlplane else ()),
         ]
     machine = _machine(machine_type, kubernetes, bundle, contract)
     cluster = _cluster(cluster_name, endpoint, bundle)
@@ -174,7 +111,7 @@ def _machine(machine_type: str, kubernetes: str, bundle: Bundle, contract: Contr
     return {
         **_identity(machine_type, bundle),
         "kubelet": {
-            **image_field("ghcr.io/siderolabs/kubelet", kubernetes),
+            **_image_field("ghcr.io/siderolabs/kubelet", kubernetes),
             "defaultRuntimeSeccompProfileEnabled": True,
             "disableManifestsDirectory": True,
         },
@@ -199,8 +136,8 @@ def _cluster(cluster_name: str, endpoint: str, bundle: Bundle) -> dict[str, Any]
 
 def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Contract) -> dict[str, Any]:
     api_server: dict[str, Any] = {
-        **image_field("registry.k8s.io/kube-apiserver", kubernetes),
-        "admissionControl": [{"name": "PodSecurity", "configuration": POD_SECURITY}],
+        **_image_field("registry.k8s.io/kube-apiserver", kubernetes),
+        "admissionControl": [{"name": "PodSecurity", "configuration": _POD_SECURITY}],
         "auditPolicy": AUDIT_POLICY,
     }
     if not adds_endpoint_san(contract):
@@ -214,9 +151,9 @@ def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Con
         "aggregatorCA": _encode_pair(bundle.k8s_aggregator),
         "serviceAccount": {"key": encode_pem(bundle.k8s_service_account.key)},
         "apiServer": api_server,
-        "controllerManager": image_field("registry.k8s.io/kube-controller-manager", kubernetes),
-        "proxy": image_field("registry.k8s.io/kube-proxy", kubernetes),
-        "scheduler": image_field("registry.k8s.io/kube-scheduler", kubernetes),
+        "controllerManager": _image_field("registry.k8s.io/kube-controller-manager", kubernetes),
+        "proxy": _image_field("registry.k8s.io/kube-proxy", kubernetes),
+        "scheduler": _image_field("registry.k8s.io/kube-scheduler", kubernetes),
         "etcd": {"ca": _encode_pair(bundle.etcd)},
     }
 
@@ -224,3 +161,65 @@ def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Con
 def _encode_pair(pair: KeyPair, with_key: bool = True) -> dict[str, str]:
     crt = {"crt": encode_pem(pair.crt)}
     return crt | {"key": encode_pem(pair.key)} if with_key else crt
+
+
+def _machine_documents(installer: str, disk: str, bundle: Bundle) -> list[Document]:
+    """Return the documents that are unrelated to Kubernetes."""
+    selector = {"match": f'disk.dev_path == "{disk}"'}
+    return [
+        document("DiscoveryServiceConfig", name="default", endpoint="https://discovery.talos.dev/"),
+        document("DiscoveryIdentityConfig", clusterID=bundle.cluster_id, clusterSecret=bundle.cluster_secret),
+        document(
+            "UnattendedInstallConfig",
+            installer={"image": installer},
+            provisioning={"diskSelector": selector, "wipe": False},
+        ),
+        document("ResolverConfig", hostDNS={"enabled": True, "forwardKubeDNSToHost": True}),
+        document("VolumeConfig", name="EPHEMERAL", mount={"secure": True}),
+        document("FilesystemTrimConfig", interval="168h0m0s"),
+        document("SecurityProfileConfig", workloadIsolation=True),
+        document("HostnameConfig", auto="stable"),
+    ]
+
+
+def _node_documents(
+    machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle
+) -> list[Document]:
+    """Return the Kubernetes documents that every node has. The arguments are those of ``base_documents``."""
+    node: dict[str, Any] = {}
+    authority: dict[str, Any] = {"acceptedCAs": [bundle.k8s.crt]}
+    if machine_type == "controlplane":
+        labels = {_CONTROL_PLANE_ROLE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
+        node = {"labels": labels, "taints": {_CONTROL_PLANE_ROLE: "NoSchedule"}}
+        authority = {"issuingCA": _pem_pair(bundle.k8s)}
+    kubelet = _image_field("ghcr.io/siderolabs/kubelet", kubernetes)
+    return [
+        document("KubeClusterConfig", clusterName=cluster_name, endpoint=parse_go_url(endpoint).text),
+        document("KubeNodeConfig", **node),
+        document("KubeletConfig", **kubelet, defaultRuntimeSeccompProfileEnabled=True),
+        document("KubeNetworkConfig", **default_pod_network()),
+        document("KubeAPIServerCAConfig", **authority),
+        document("KubePrismConfig", port=7445),
+    ]
+
+
+def _control_plane_documents(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
+    """Return the documents for the control plane components."""
+    issuer = {"privateKey": bundle.k8s_service_account.key, "issuerURL": parse_go_url(endpoint).text}
+    images = {name: _image_field(f"registry.k8s.io/kube-{name}", kubernetes) for name in _COMPONENTS}
+    return [
+        document("KubeAggregatorCAConfig", issuingCA=_pem_pair(bundle.k8s_aggregator)),
+        document("KubeAdmissionControlConfig", name="PodSecurity", configuration=_POD_SECURITY),
+        document("KubeAuditPolicyConfig", configuration=AUDIT_POLICY),
+        document("KubeAuthenticationConfig", configuration={"anonymous": ANONYMOUS_AUTH, "jwt": []}),
+        document("KubeAuthorizerConfig", name="node", type="Node"),
+        document("KubeAuthorizerConfig", name="rbac", type="RBAC"),
+        document(ENCRYPTION_KIND, config=encryption_config(providers_of(bundle))),
+        document("KubeServiceAccountConfig", issuer=issuer),
+        document("KubeAPIServerConfig", **images["apiserver"]),
+        document("KubeControllerManagerConfig", **images["controller-manager"]),
+        document("KubeSchedulerConfig", **images["scheduler"]),
+        document("KubeProxyConfig", **images["proxy"]),
+        document("KubeFlannelCNIConfig", backendType="vxlan", backendPort=4789),
+        document("KubeCoreDNSConfig", enabled=True),
+    ]

@@ -36,24 +36,23 @@ from talos_stacks.machinery.yaml.load import (
 )
 from talos_stacks.machinery.yaml.resolve import resolve_scalar
 
+UNSET: Any = None
+# Free-form maps that Talos does not deep-copy before it patches a config.
+_NOT_COPIED = frozenset(("baseRuntimeSpecOverrides", "webhook"))
+
 
 def can_merge(release: Release, kind: str) -> bool:
     """Return whether a later patch can change a value of this scalar type."""
     return kind != "diskcondition" and (merges_addresses(release) or kind not in ("address", "addressport", "prefix"))
 
 
-def expected_by_release(release: Release, kind: str, node: ScalarNode) -> str:
+def _expected_by_release(release: Release, kind: str, node: ScalarNode) -> str:
     """Describe the expected value if this release rejects a scalar that other releases accept. Otherwise return ""."""
     if kind == "duration" and not accepts_bare_zero_duration(release) and resolve_scalar(node)[0] == "int":
         return "a duration such as 0s"
     if kind in ("string", "arg") and rejects_unquoted_dates(release) and resolve_scalar(node)[0] == "timestamp":
         return "a string: quote the date"
     return ""
-
-
-UNSET: Any = None
-# Free-form maps that Talos does not deep-copy before it patches a config.
-_NOT_COPIED = frozenset(("baseRuntimeSpecOverrides", "webhook"))
 
 
 @dataclass
@@ -186,7 +185,7 @@ def _decode_scalar(kind: Scalar, node: Node, path: Path, reading: DecodeState) -
         return _decode_arg_list(node, path, reading)
     if not isinstance(node, ScalarNode):
         return _type_error(node, path, "a single value", reading)
-    if expected := expected_by_release(reading.release, kind.name, node):
+    if expected := _expected_by_release(reading.release, kind.name, node):
         return _type_error(node, path, expected, reading)
     try:
         return kind.kind.read(node)

@@ -13,7 +13,7 @@ from talos_stacks.machinery.yaml.resolve import resolve_plain
 _RANKS = {"bool": 0, "int": 1, "float": 2, "null": 3, "str": 4, "timestamp": 5}
 
 
-def in_go_order(keys: Iterable[str]) -> tuple[str, ...]:
+def _in_go_order(keys: Iterable[str]) -> tuple[str, ...]:
     """Return map keys in the order in which Talos writes them."""
     return _sort_keys(tuple(keys))
 
@@ -21,7 +21,7 @@ def in_go_order(keys: Iterable[str]) -> tuple[str, ...]:
 def with_sorted_keys(value: Any) -> Any:
     """Return a copy of a value in which every mapping has the order of a Go map."""
     if isinstance(value, dict):
-        return {key: with_sorted_keys(value[key]) for key in in_go_order(value)}
+        return {key: with_sorted_keys(value[key]) for key in _in_go_order(value)}
     return [with_sorted_keys(item) for item in value] if isinstance(value, list) else value
 
 
@@ -139,7 +139,7 @@ def _encode_value(kind: Type, value: Any, release: Release) -> Any:
     if isinstance(kind, ListOf):
         return [_encode_value(kind.item, item, release) for item in value]
     if isinstance(kind, MapOf):
-        return {key: _encode_value(kind.item, value[key], release) for key in in_go_order(value)}
+        return {key: _encode_value(kind.item, value[key], release) for key in _in_go_order(value)}
     return with_sorted_keys(value)
 
 

@@ -20,6 +20,11 @@ ANY = "*"
 SECRETBOX_KEY = "key2"
 """The name of the secretbox key. etcd stores this name with the encrypted data."""
 
+Fields = dict[str, Any]
+_Values = Mapping[str, Any]
+_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+_DISK_SELECTOR_PREFIX = 'disk.dev_path == "'
+
 
 @dataclass(frozen=True)
 class FieldMapping:
@@ -125,10 +130,6 @@ def v1alpha1_field_of(kind: str, path: IndexedPath) -> IndexedPath | None:
     return (*mapping.field, *path[len(mapping.key) :]) if mapping else None
 
 
-Fields = dict[str, Any]
-_Values = Mapping[str, Any]
-_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_DISK_SELECTOR_PREFIX = 'disk.dev_path == "'
 _ENTRY_MAPPINGS = {
     kind: entries
     for kind, mappings in MAPPINGS_BY_KIND.items()

@@ -11,6 +11,15 @@ from urllib.parse import quote, unquote
 _UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "μs": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)")
 
+# The characters that each part leaves unescaped, in addition to letters, digits and `-_.~`.
+_PATH = "$&+,/:;=@"
+_FRAGMENT = "$&+,/:;=?@!()*"
+_USER = "$&+,;="
+_HOST = "!$&'()*+,;=:[]<>\""
+# The characters that may be unescaped in a part whose original escaping is preserved.
+_VALID_IN_RAW = "!$&'()*+,;=:@[]%"
+_ESCAPED = re.compile("%[0-9A-Fa-f]{2}")
+
 
 def parse_go_duration(text: str) -> int | None:
     """Parse a duration such as 1h15m30.5s into nanoseconds. Return None if it is invalid."""
@@ -72,16 +81,6 @@ def format_address(text: str) -> str:
 def matches_glob(pattern: str, text: str) -> bool:
     """Match as ryanuber/go-glob does, which Talos's selectors use: ``*`` is the only wildcard."""
     return fnmatchcase(text, re.sub(r"[?\[]", r"[\g<0>]", pattern))
-
-
-# The characters that each part leaves unescaped, in addition to letters, digits and `-_.~`.
-_PATH = "$&+,/:;=@"
-_FRAGMENT = "$&+,/:;=?@!()*"
-_USER = "$&+,;="
-_HOST = "!$&'()*+,;=:[]<>\""
-# The characters that may be unescaped in a part whose original escaping is preserved.
-_VALID_IN_RAW = "!$&'()*+,;=:@[]%"
-_ESCAPED = re.compile("%[0-9A-Fa-f]{2}")
 
 
 @dataclass(frozen=True)

@@ -30,42 +30,18 @@ _SERVER_AND_CLIENT = {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIEN
 _EXPIRY_WARNING_PERIOD = timedelta(days=365)
 """A CA that expires within this period gets a warning, because a rotation needs planning."""
 
-
-def ca_problems(pair: KeyPair, now: datetime | None = None) -> Iterator[tuple[str, str]]:
-    """Yield a message and a hint for each problem of a CA. The pair is in Talos's PEM format; its key may be empty."""
-    moment = now or datetime.now(UTC)
-    certificate = x509.load_pem_x509_certificate(pair.crt.encode())
-    subject = f"({_subject(certificate)})"
-    if pair.key and read_key(pair.key).public_key() != certificate.public_key():
-        yield f"{subject} does not match its private key", "use the certificate and key of the same CA"
-    if not _is_ca(certificate):
-        yield f"{subject} is not a CA certificate", "use the CA's own certificate, not one that the CA issued"
-    elif not _allows_server_and_client_auth(certificate):
-        message = "does not allow both server and client authentication, which Talos requires"
-        yield f"{subject} {message}", "rotate the CA on the source cluster to one without this restriction"
-    elif not _has_issued(certificate, certificate):
-        yield f"{subject} is an intermediate CA, which Talos does not support", "use the root CA and its key"
-    if certificate.not_valid_after_utc <= moment:
-        yield (
-            f"{subject} expired on {certificate.not_valid_after_utc:%Y-%m-%d}",
-            "rotate the CA on the source cluster first",
-        )
-    elif certificate.not_valid_before_utc > moment:
-        start = f"{certificate.not_valid_before_utc:%Y-%m-%d}"
-        yield f"{subject} is not valid before {start}", "wait until then, or check this computer's clock"
-
-
-def upcoming_expiry(pair: KeyPair, now: datetime | None = None) -> datetime | None:
-    """Return the expiry time of a CA that expires within a year, otherwise None."""
-    moment = now or datetime.now(UTC)
-    end = x509.load_pem_x509_certificate(pair.crt.encode()).not_valid_after_utc
-    return end if moment < end < moment + _EXPIRY_WARNING_PERIOD else None
-
-
-def is_same_ca(one: KeyPair, other: KeyPair) -> bool:
-    """Return whether two CAs have the same subject and key, even if one of them was renewed."""
-    first, second = (x509.load_pem_x509_certificate(pair.crt.encode()) for pair in (one, other))
-    return _has_issued(first, second) and _has_issued(second, first)
+SECRETS_YAML_PATHS: Mapping[str, str] = {
+    **{attribute: ".".join(path) for attribute, path in STRING_PATHS.items()},
+    **{
+        f"{attribute}.{part}": f"certs.{name}.{part}"
+        for attribute, name in KEY_PAIR_NAMES.items()
+        for part in ("crt", "key")
+    },
+}
+"""The secrets.yaml path of each part of a bundle, keyed by names such as ``k8s.crt``."""
+_GENERATE_HINT = "generate the file with `talosctl gen secrets`"
+_SECRET_LENGTH = 32
+"""The decoded length of the cluster secret and of the encryption-at-rest key."""
 
 
 def describe_ca(certificate: str) -> str:
@@ -110,20 +86,6 @@ def _has_issued(authority: x509.Certificate, certificate: x509.Certificate) -> b
     except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
         return False
     return True
-
-
-SECRETS_YAML_PATHS: Mapping[str, str] = {
-    **{attribute: ".".join(path) for attribute, path in STRING_PATHS.items()},
-    **{
-        f"{attribute}.{part}": f"certs.{name}.{part}"
-        for attribute, name in KEY_PAIR_NAMES.items()
-        for part in ("crt", "key")
-    },
-}
-"""The secrets.yaml path of each part of a bundle, keyed by names such as ``k8s.crt``."""
-_GENERATE_HINT = "generate the file with `talosctl gen secrets`"
-_SECRET_LENGTH = 32
-"""The decoded length of the cluster secret and of the encryption-at-rest key."""
 
 
 class SecretsImportError(FindingsError):
@@ -214,7 +176,7 @@ def _convert_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], e
 def _check_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], now: datetime | None) -> Iterator[Finding]:
     if pair.crt:
         location = locations[f"{attribute}.crt"]
-        yield from (secrets_finding(location, problem, hint) for problem, hint in ca_problems(pair, now))
+        yield from (secrets_finding(location, problem, hint) for problem, hint in _ca_problems(pair, now))
     # Check only the header, because parsing a long RSA key again would double the run time.
     elif attribute == KEY_WITHOUT_CERTIFICATE and pem_label(pair.key).startswith("ED25519"):
         hint = "use the cluster's service account signing key, sa.key"
@@ -227,7 +189,7 @@ def _check_expiry(
     authorities: Mapping[str, KeyPair], locations: Mapping[str, str], now: datetime | None
 ) -> Iterator[Finding]:
     for name, pair in authorities.items():
-        if end := upcoming_expiry(pair, now):
+        if end := _upcoming_expiry(pair, now):
             message = f"expires on {end:%Y-%m-%d}, within a year"
             yield secrets_finding(locations[f"{name}.crt"], message, "plan to rotate this CA")
 
@@ -235,7 +197,7 @@ def _check_expiry(
 def _check_shared_talos_ca(authorities: Mapping[str, KeyPair], locations: Mapping[str, str]) -> Iterator[Finding]:
     """Reject a shared Talos CA, because anyone who gets a certificate from Kubernetes could control the nodes."""
     for name, pair in authorities.items():
-        if name != "os" and "os" in authorities and is_same_ca(pair, authorities["os"]):
+        if name != "os" and "os" in authorities and _is_same_ca(pair, authorities["os"]):
             message = f"is the same CA as {locations[f'{name}.crt']}, so the Talos API would trust that CA's clients"
             hint = "use a separate CA for Talos; on a running cluster, run `talosctl rotate-ca` first"
             yield secrets_finding(locations["os.crt"], message, hint)
@@ -244,7 +206,7 @@ def _check_shared_talos_ca(authorities: Mapping[str, KeyPair], locations: Mappin
 def _check_shared_cas(authorities: Mapping[str, KeyPair], locations: Mapping[str, str]) -> Iterator[Finding]:
     """Only warn about other shared CAs, because some working kubeadm clusters use one CA for everything."""
     for one, other in combinations(authorities, 2):
-        if is_same_ca(authorities[one], authorities[other]):
+        if _is_same_ca(authorities[one], authorities[other]):
             message = f"is the same CA as {locations[f'{other}.crt']}, so each service trusts the other's clients"
             yield secrets_finding(
                 locations[f"{one}.crt"], message, "use separate CAs; on a running cluster, rotate one of them"
@@ -285,3 +247,40 @@ def _has_secret_length(text: str) -> bool:
         return len(base64.b64decode(text, validate=True)) == _SECRET_LENGTH
     except (binascii.Error, ValueError):
         return False
+
+
+def _ca_problems(pair: KeyPair, now: datetime | None = None) -> Iterator[tuple[str, str]]:
+    """Yield a message and a hint for each problem of a CA. The pair is in Talos's PEM format; its key may be empty."""
+    moment = now or datetime.now(UTC)
+    certificate = x509.load_pem_x509_certificate(pair.crt.encode())
+    subject = f"({_subject(certificate)})"
+    if pair.key and read_key(pair.key).public_key() != certificate.public_key():
+        yield f"{subject} does not match its private key", "use the certificate and key of the same CA"
+    if not _is_ca(certificate):
+        yield f"{subject} is not a CA certificate", "use the CA's own certificate, not one that the CA issued"
+    elif not _allows_server_and_client_auth(certificate):
+        message = "does not allow both server and client authentication, which Talos requires"
+        yield f"{subject} {message}", "rotate the CA on the source cluster to one without this restriction"
+    elif not _has_issued(certificate, certificate):
+        yield f"{subject} is an intermediate CA, which Talos does not support", "use the root CA and its key"
+    if certificate.not_valid_after_utc <= moment:
+        yield (
+            f"{subject} expired on {certificate.not_valid_after_utc:%Y-%m-%d}",
+            "rotate the CA on the source cluster first",
+        )
+    elif certificate.not_valid_before_utc > moment:
+        start = f"{certificate.not_valid_before_utc:%Y-%m-%d}"
+        yield f"{subject} is not valid before {start}", "wait until then, or check this computer's clock"
+
+
+def _upcoming_expiry(pair: KeyPair, now: datetime | None = None) -> datetime | None:
+    """Return the expiry time of a CA that expires within a year, otherwise None."""
+    moment = now or datetime.now(UTC)
+    end = x509.load_pem_x509_certificate(pair.crt.encode()).not_valid_after_utc
+    return end if moment < end < moment + _EXPIRY_WARNING_PERIOD else None
+
+
+def _is_same_ca(one: KeyPair, other: KeyPair) -> bool:
+    """Return whether two CAs have the same subject and key, even if one of them was renewed."""
+    first, second = (x509.load_pem_x509_certificate(pair.crt.encode()) for pair in (one, other))
+    return _has_issued(first, second) and _has_issued(second, first)

@@ -24,12 +24,12 @@ _NUMBER = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?
 _FALSE = frozenset(("n", "N", "no", "No", "NO", "off", "Off", "OFF"))
 
 
-def read_string(node: ScalarNode) -> str:
+def _read_string(node: ScalarNode) -> str:
     """Parse any scalar as a string."""
     return text_of(node)
 
 
-def read_argument(node: ScalarNode) -> str:
+def _read_argument(node: ScalarNode) -> str:
     """Parse an extraArgs value, which must be valid UTF-8 so that it can be serialized again."""
     text = text_of(node)
     if not text.isprintable() and re.search(r"[\ud800-\udfff]", text):
@@ -37,7 +37,7 @@ def read_argument(node: ScalarNode) -> str:
     return text
 
 
-def read_bool(node: ScalarNode) -> bool:
+def _read_bool(node: ScalarNode) -> bool:
     """Parse true or false, or one of their YAML 1.1 synonyms."""
     value = scalar_value(node)
     if isinstance(value, bool):
@@ -49,7 +49,7 @@ def read_bool(node: ScalarNode) -> bool:
     raise ValueError("true or false")
 
 
-def read_integer(low: int, high: int) -> Callable[[ScalarNode], int]:
+def _read_integer(low: int, high: int) -> Callable[[ScalarNode], int]:
     """Return a parser for integers in an inclusive range."""
 
     def read(node: ScalarNode) -> int:
@@ -63,7 +63,7 @@ def read_integer(low: int, high: int) -> Callable[[ScalarNode], int]:
     return read
 
 
-def read_duration(node: ScalarNode) -> str:
+def _read_duration(node: ScalarNode) -> str:
     """Parse a duration and normalize it to Go's format. A zero duration becomes an empty string."""
     value = scalar_value(node)
     if type(value) is int and value == 0:
@@ -74,7 +74,7 @@ def read_duration(node: ScalarNode) -> str:
     return format_go_duration(nanoseconds) if nanoseconds else ""
 
 
-def read_bytes(node: ScalarNode) -> str:
+def _read_bytes(node: ScalarNode) -> str:
     """Parse a size in bytes, which may be negative."""
     text = text_of(node)
     if text:
@@ -82,7 +82,7 @@ def read_bytes(node: ScalarNode) -> str:
     return text
 
 
-def read_old_bytes(node: ScalarNode) -> str:
+def _read_old_bytes(node: ScalarNode) -> str:
     """Parse a size in bytes as Talos did before 1.13, without negative values."""
     text = text_of(node)
     if text:
@@ -90,26 +90,26 @@ def read_old_bytes(node: ScalarNode) -> str:
     return text
 
 
-def read_old_size(node: ScalarNode) -> str:
+def _read_old_size(node: ScalarNode) -> str:
     """Parse a size in bytes or a percentage as Talos did before 1.13, without negative values."""
-    text = read_size(node)
+    text = _read_size(node)
     if text.startswith("-") and not ("%" in text and float(text[:-1]) == 0):
         raise ValueError("a size such as 50GiB, or a percentage such as 80%")
     return text
 
 
-def read_size(node: ScalarNode) -> str:
+def _read_size(node: ScalarNode) -> str:
     """Parse a size in bytes or a percentage."""
     text = text_of(node)
     if "%" not in text:
-        return read_bytes(node)
+        return _read_bytes(node)
     number = text.removeprefix("-").removesuffix("%")
     if text.endswith("%") and _NUMBER.fullmatch(number) and 0 <= float(number) <= 100:
         return text
     raise ValueError("a size such as 50GiB, or a percentage such as 80%")
 
 
-def read_disk_size(node: ScalarNode) -> int | str:
+def _read_disk_size(node: ScalarNode) -> int | str:
     """Parse a size into the form that Talos writes: "100 GB", or a byte count if that form would round."""
     size = parse_byte_size(text_of(node))
     for unit, factor in (("EB", 10**18), ("PB", 10**15), ("TB", 10**12), ("GB", 10**9), ("MB", 10**6), ("kB", 1000)):
@@ -120,19 +120,19 @@ def read_disk_size(node: ScalarNode) -> int | str:
     return size
 
 
-def read_disk_condition(node: ScalarNode) -> str:
+def _read_disk_condition(node: ScalarNode) -> str:
     """Parse a size with an optional comparison operator, such as ">= 100GB"."""
     text = text_of(node).strip()
     parse_byte_size(re.sub(r"^(?:>=|<=|>|<|==)", "", text).strip())
     return text
 
 
-def read_mode(node: ScalarNode) -> int:
+def _read_mode(node: ScalarNode) -> int:
     """Parse file permissions."""
-    return read_integer(0, 2**32 - 1)(node)
+    return _read_integer(0, 2**32 - 1)(node)
 
 
-def read_base64(node: ScalarNode) -> str:
+def _read_base64(node: ScalarNode) -> str:
     """Parse base64 and normalize it to a single line."""
     text = re.sub(r"[\r\n]", "", text_of(node))
     try:
@@ -141,7 +141,7 @@ def read_base64(node: ScalarNode) -> str:
         raise ValueError("base64") from None
 
 
-def read_address(node: ScalarNode) -> str:
+def _read_address(node: ScalarNode) -> str:
     """Parse an IP address and normalize it to its shortest form."""
     text = text_of(node)
     if not text:
@@ -152,7 +152,7 @@ def read_address(node: ScalarNode) -> str:
         raise ValueError("an IP address") from None
 
 
-def read_prefix(node: ScalarNode) -> str:
+def _read_prefix(node: ScalarNode) -> str:
     """Parse an IP address with a prefix length."""
     text = text_of(node)
     if not text:
@@ -166,7 +166,7 @@ def read_prefix(node: ScalarNode) -> str:
     raise ValueError("an IP prefix such as 10.0.0.0/24")
 
 
-def read_address_port(node: ScalarNode) -> str:
+def _read_address_port(node: ScalarNode) -> str:
     """Parse an IP address with a port."""
     text = text_of(node)
     if not text:
@@ -182,7 +182,7 @@ def read_address_port(node: ScalarNode) -> str:
     raise ValueError("an IP address with a port")
 
 
-def read_hardware_address(node: ScalarNode) -> str:
+def _read_hardware_address(node: ScalarNode) -> str:
     """Parse hexadecimal bytes, with or without colons."""
     digits = text_of(node).replace(":", "").lower()
     if len(digits) % 2 or not re.fullmatch("[0-9a-f]*", digits):
@@ -190,22 +190,22 @@ def read_hardware_address(node: ScalarNode) -> str:
     return ":".join(digits[index : index + 2] for index in range(0, len(digits), 2))
 
 
-def read_port_range(node: ScalarNode) -> int | str:
+def _read_port_range(node: ScalarNode) -> int | str:
     """Parse a port or a port range."""
     with suppress(ValueError):
-        return read_integer(0, 65535)(node)
+        return _read_integer(0, 65535)(node)
     low, dash, high = text_of(node).partition("-")
     if dash and low.isdecimal() and high.isdecimal() and int(low) < 65536 and int(high) < 65536:
         return int(low) if int(low) == int(high) else f"{int(low)}-{int(high)}"
     raise ValueError("a port or a range such as 6443 or 8000-8999")
 
 
-def read_url(node: ScalarNode) -> str:
+def _read_url(node: ScalarNode) -> str:
     """Parse a URL as Go does."""
     return parse_go_url(text_of(node)).text
 
 
-def format_octal(value: Any) -> Any:
+def _format_octal(value: Any) -> Any:
     """Format file permissions in octal."""
     return Verbatim(f"0o{value:o}")
 
@@ -254,29 +254,29 @@ def _read_failover_mac(node: ScalarNode) -> str:
 
 
 KINDS: dict[str, Kind] = {
-    "string": Kind(read_string, as_text=False),
-    "bool": Kind(read_bool, False, as_text=False),
-    "int": Kind(read_integer(-(2**63), 2**63 - 1), 0, as_text=False),
-    "uint": Kind(read_integer(0, 2**64 - 1), 0, as_text=False),
-    "int32": Kind(read_integer(-(2**31), 2**31 - 1), 0, as_text=False),
-    **{f"uint{bits}": Kind(read_integer(0, 2**bits - 1), 0, as_text=False) for bits in (8, 16, 32, 64)},
-    "duration": Kind(read_duration, as_text=False),
-    "cel": Kind(read_string, always_overwritten=True),
-    "bytes": Kind(read_bytes, always_overwritten=True),
-    "size": Kind(read_size),
-    "oldbytes": Kind(read_old_bytes, always_overwritten=True),
-    "oldsize": Kind(read_old_size),
-    "disksize": Kind(read_disk_size, 0, as_text=False),
-    "diskcondition": Kind(read_disk_condition, as_text=False),
-    "filemode": Kind(read_mode, 0, format_octal, as_text=False),
-    "base64": Kind(read_base64, as_text=False),
-    "address": Kind(read_address),
-    "prefix": Kind(read_prefix),
-    "addressport": Kind(read_address_port),
-    "mac": Kind(read_hardware_address, None),
-    "ports": Kind(read_port_range, 0, as_text=False),
-    "url": Kind(read_url, as_text=False),
-    "arg": Kind(read_argument, as_text=False),
+    "string": Kind(_read_string, as_text=False),
+    "bool": Kind(_read_bool, False, as_text=False),
+    "int": Kind(_read_integer(-(2**63), 2**63 - 1), 0, as_text=False),
+    "uint": Kind(_read_integer(0, 2**64 - 1), 0, as_text=False),
+    "int32": Kind(_read_integer(-(2**31), 2**31 - 1), 0, as_text=False),
+    **{f"uint{bits}": Kind(_read_integer(0, 2**bits - 1), 0, as_text=False) for bits in (8, 16, 32, 64)},
+    "duration": Kind(_read_duration, as_text=False),
+    "cel": Kind(_read_string, always_overwritten=True),
+    "bytes": Kind(_read_bytes, always_overwritten=True),
+    "size": Kind(_read_size),
+    "oldbytes": Kind(_read_old_bytes, always_overwritten=True),
+    "oldsize": Kind(_read_old_size),
+    "disksize": Kind(_read_disk_size, 0, as_text=False),
+    "diskcondition": Kind(_read_disk_condition, as_text=False),
+    "filemode": Kind(_read_mode, 0, _format_octal, as_text=False),
+    "base64": Kind(_read_base64, as_text=False),
+    "address": Kind(_read_address),
+    "prefix": Kind(_read_prefix),
+    "addressport": Kind(_read_address_port),
+    "mac": Kind(_read_hardware_address, None),
+    "ports": Kind(_read_port_range, 0, as_text=False),
+    "url": Kind(_read_url, as_text=False),
+    "arg": Kind(_read_argument, as_text=False),
     "failovermac": Kind(_read_failover_mac, "none"),
     "routingtable": _enum(["unspec", *map(str, range(1, 253)), "default", "main", "local"]),
 }

@@ -34,6 +34,22 @@ _PORT_FIELDS = {
     "alt_names": "altNames",
 }
 
+_FACTORY = "https://factory.talos.dev"
+_ETCD_PORTS = (2379, 2380)
+FACTORY_ADDRESS = "192.0.2.1"
+"""The Image Factory's address in the lab. This and the following addresses are reserved for documentation."""
+_CLOUD_ADDRESS = "192.0.2.4"
+"""The address of OpenStack's identity service, or of the Proxmox VE API."""
+_UNREACHABLE_ADDRESS = "192.0.2.2"
+"""The address of all other hostnames. Nothing listens there."""
+STORAGE_ADDRESS = "192.0.2.3"
+"""The address of the cloud's object storage."""
+SCALEWAY_HOST, SCALEWAY_ADDRESS = "api.scaleway.com", "192.0.2.5"
+"""The hostname and address of Scaleway's API."""
+HTTPS = 443
+_REMOTE_ADDRESS = IPv4Address("192.0.2.100")
+"""The address of the first hostname in ``remoteAccess``."""
+
 
 def hardware_for_node(
     node: Mapping[str, Any], platform: Mapping[str, Any], talos: str, architecture: str
@@ -59,7 +75,7 @@ def hardware_for_node(
     }
 
 
-def with_discovered(description: Mapping[str, Any], record: Record, identity: Fingerprint) -> dict[str, Any]:
+def _with_discovered(description: Mapping[str, Any], record: Record, identity: Fingerprint) -> dict[str, Any]:
     """Return a hardware description with the identity and the devices of a discovered machine. Its disks start empty.
 
     A container reports no devices, so those of its description stay.
@@ -92,7 +108,7 @@ def with_discovered(description: Mapping[str, Any], record: Record, identity: Fi
     return {**identified, **values, "listed_disks": None, "assumes": []} if disks and ports else identified
 
 
-def with_disks_of(node: Mapping[str, Any], other: Mapping[str, Any]) -> Mapping[str, Any]:
+def _with_disks_of(node: Mapping[str, Any], other: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a node that also has the disks of ``other``, another version of its entry."""
     disks = mapping(node.get("disks"))
     added = {f"added {name}": disk for name, disk in mapping(other.get("disks")).items() if disk not in disks.values()}
@@ -110,23 +126,6 @@ def _bond_members(node: Mapping[str, Any], platform: Mapping[str, Any]) -> list[
     link = mapping(node.get("link") or platform.get("link"))
     members = mapping(link.get("bond")).get("members")
     return [str(member) for member in members] if isinstance(members, list) else []
-
-
-FACTORY = "https://factory.talos.dev"
-ETCD_PORTS = (2379, 2380)
-FACTORY_ADDRESS = "192.0.2.1"
-"""The Image Factory's address in the lab. This and the following addresses are reserved for documentation."""
-CLOUD_ADDRESS = "192.0.2.4"
-"""The address of OpenStack's identity service, or of the Proxmox VE API."""
-UNREACHABLE_ADDRESS = "192.0.2.2"
-"""The address of all other hostnames. Nothing listens there."""
-STORAGE_ADDRESS = "192.0.2.3"
-"""The address of the cloud's object storage."""
-SCALEWAY_HOST, SCALEWAY_ADDRESS = "api.scaleway.com", "192.0.2.5"
-"""The hostname and address of Scaleway's API."""
-HTTPS = 443
-_REMOTE_ADDRESS = IPv4Address("192.0.2.100")
-"""The address of the first hostname in ``remoteAccess``."""
 
 
 class StackError(Exception):
@@ -197,7 +196,7 @@ class StackFile:
     @property
     def factory(self) -> str:
         """The URL of the Image Factory."""
-        return str(self.cluster.get("imageFactory") or FACTORY)
+        return str(self.cluster.get("imageFactory") or _FACTORY)
 
     @property
     def identity_service(self) -> str:
@@ -212,7 +211,7 @@ class StackFile:
     @property
     def cloud_address(self) -> str:
         """The address of that API in the lab."""
-        return str(parse_address(_host(self.cloud_api)) or CLOUD_ADDRESS)
+        return str(parse_address(_host(self.cloud_api)) or _CLOUD_ADDRESS)
 
     @property
     def cloud_port(self) -> int:
@@ -323,7 +322,7 @@ class StackFile:
         for entry in self.nodes:
             yield str(entry["address"]), TALOS_API_PORT
         for address in self.control_planes:
-            yield from ((address, port) for port in (KUBERNETES_API_PORT, *ETCD_PORTS))
+            yield from ((address, port) for port in (KUBERNETES_API_PORT, *_ETCD_PORTS))
         yield from ((vip, KUBERNETES_API_PORT) for vip in self.vips if parse_address(vip))
         yield from ((address, self.endpoint_port) for address in self.load_balancers)
 
@@ -339,7 +338,7 @@ class StackFile:
         platform = mapping(self.cluster.get("platform"))
         later = {node["address"]: node for node in (upcoming.nodes if upcoming else ())}
         later |= {node["name"]: node for node in later.values()}  # a node keeps its name or its address
-        nodes = (with_disks_of(node, later.get(node["name"]) or later.get(node["address"], {})) for node in self.nodes)
+        nodes = (_with_disks_of(node, later.get(node["name"]) or later.get(node["address"], {})) for node in self.nodes)
         described = (
             hardware_for_node(node, platform, talos, self._architecture(node))
             | ({"secure_boot": True} if self._image(node).get("secureBoot") else {})
@@ -348,7 +347,7 @@ class StackFile:
         known = self._inventory()
         identities = fingerprints(known)
         return [
-            with_discovered(machine, known[name], identities[name]) if name in known else machine
+            _with_discovered(machine, known[name], identities[name]) if name in known else machine
             for machine in described
             for name in [machine["name"]]
         ]
@@ -392,15 +391,15 @@ class StackFile:
     def host_addresses(self) -> dict[str, list[str]]:
         """Return the lab addresses of each hostname in the stack file, and of the public Image Factory."""
         endpoint_addresses = self.load_balancers or self.vips or self.control_planes
-        hosts = {_host(FACTORY): [FACTORY_ADDRESS], _host(self.factory): [FACTORY_ADDRESS]}
-        hosts[_host(self.cloud_api)] = [CLOUD_ADDRESS]
+        hosts = {_host(_FACTORY): [FACTORY_ADDRESS], _host(self.factory): [FACTORY_ADDRESS]}
+        hosts[_host(self.cloud_api)] = [_CLOUD_ADDRESS]
         hosts[_host(str(self.cluster.get("endpoint", "")))] = endpoint_addresses
         if self.region:
             hosts |= {self.object_storage: [STORAGE_ADDRESS], SCALEWAY_HOST: [SCALEWAY_ADDRESS]}
         for index, (host, _, _) in enumerate(self._remote_servers()):
             hosts.setdefault(host, ["127.0.0.1" if host == "localhost" else str(_REMOTE_ADDRESS + index)])
         for host in _hosts(self.cluster):
-            hosts.setdefault(host, [UNREACHABLE_ADDRESS])
+            hosts.setdefault(host, [_UNREACHABLE_ADDRESS])
         return {host: addresses for host, addresses in hosts.items() if host and addresses and not parse_address(host)}
 
 

@@ -14,6 +14,19 @@ from talos_stacks.topology.model import ADDRESS, Model, reject
 from talos_stacks.topology.types import AnyNetwork, EndpointValue, OneOrMany, TalosEndpointValue, distinct
 from talos_stacks.topology.unknown_values import OutputKind
 
+NODE_PORTS = "30000-32767"
+NAMED_PORTS: dict[str, tuple[int | str, ...]] = {
+    "http": (80,),
+    "https": (443,),
+    "node-ports": (NODE_PORTS,),
+    "node-exporter": (9100,),
+    "ceph": (3300, 6789, "6800-7568", 9283),
+    "metallb": (7946,),
+}
+_SYSTEM_PORTS = (2379, 2380, KUBERNETES_API_PORT, 10250, TALOS_API_PORT, 50001)
+_NUMBERS = r"[1-9][0-9]{0,4}(-[1-9][0-9]{0,4})?"
+_LAST_PORT = 65535
+
 
 def _host_ports(*endpoints: Endpoint | None) -> list[str]:
     """Clusters can share a load balancer, so its port is part of the address."""
@@ -35,20 +48,6 @@ class RemoteAccess(Model):
     ] = None
     """The URL of the Kubernetes API, including the port. It is added to the certificate, and is the server of the
     kubeconfig. Without it, updates use port 6443 on the hosts of the Talos endpoints."""
-
-
-NODE_PORTS = "30000-32767"
-NAMED_PORTS: dict[str, tuple[int | str, ...]] = {
-    "http": (80,),
-    "https": (443,),
-    "node-ports": (NODE_PORTS,),
-    "node-exporter": (9100,),
-    "ceph": (3300, 6789, "6800-7568", 9283),
-    "metallb": (7946,),
-}
-_SYSTEM_PORTS = (2379, 2380, KUBERNETES_API_PORT, 10250, TALOS_API_PORT, 50001)
-_NUMBERS = r"[1-9][0-9]{0,4}(-[1-9][0-9]{0,4})?"
-_LAST_PORT = 65535
 
 
 def port_range(ports: int | str) -> range:

@@ -24,6 +24,9 @@ _IDENTIFYING = ("bus_path", "serial", "wwid", "uuid", "path")
 _SELECTOR_HINT = "add busPath, serial or wwid, as shown by talosctl get disks"
 _PATH_HINT = "use its busPath, serial or wwid, or its link in /dev/disk/by-id"
 
+_MAX_NAME_LENGTH = 34
+_SIZE = r"[1-9][0-9]*(MB|GB|TB|MiB|GiB|TiB)"
+
 
 class Disk(Model):
     """A disk selector. One of busPath, serial, wwid, uuid and path is required; model and type only narrow it."""
@@ -109,10 +112,6 @@ class _PathOrSelector:
 
 
 DiskValue = Annotated[Disk, BeforeValidator(_from_path), _PathOrSelector()]
-
-
-_MAX_NAME_LENGTH = 34
-_SIZE = r"[1-9][0-9]*(MB|GB|TB|MiB|GiB|TiB)"
 
 
 def _validate_name_length(name: str) -> str:

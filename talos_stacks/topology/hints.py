@@ -80,6 +80,10 @@ _UNITS: dict[str, tuple[str, dict[str, int]]] = {
 }
 """Integer keys that have a unit: the unit's name, and conversion factors by the first letter of a suffix."""
 
+WRONG_DEPTH = "is at the wrong depth"
+CONFIG: Path = ("config",)
+"""The home of a config key. No section of a cluster has this path."""
+
 
 def number_hint(key: object, text: str) -> str | None:
     """Return the hint for a number with a unit suffix, converted to the key's own unit."""
@@ -134,11 +138,6 @@ def missing_key_hint(loc: Path, siblings: object, hint: str) -> str:
             versions = support.kubernetes_range
             return f"set a version that Talos {talos} supports: {versions}"
     return hint
-
-
-WRONG_DEPTH = "is at the wrong depth"
-CONFIG: Path = ("config",)
-"""The home of a config key. No section of a cluster has this path."""
 
 
 @dataclass(frozen=True)

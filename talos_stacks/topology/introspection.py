@@ -21,6 +21,10 @@ from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import OneOrMany
 from talos_stacks.topology.unknown_values import OutputKind
 
+ANY_NAME, ANY_INDEX = "NAME", "[]"
+EXTENDS = "extends"
+"""The cluster's key for its shared files. It is in no model, because the files are merged before validation."""
+
 
 class UnknownPlatform(Platform):
     """Substitutes for an unknown platform, so that the rest of the file can still be validated."""
@@ -131,7 +135,7 @@ def fields_of(model: type[BaseModel]) -> dict[str, FieldInfo]:
     return {field.alias or name: field for name, field in model.model_fields.items()}
 
 
-def unwrap(annotation: Any) -> Any:
+def _unwrap(annotation: Any) -> Any:
     """Strip ``Annotated`` and ``| None``."""
     while True:
         origin = typing.get_origin(annotation)
@@ -145,13 +149,13 @@ def unwrap(annotation: Any) -> Any:
 
 def model_of(annotation: Any) -> type[BaseModel] | None:
     """Return the model of a section, or None for any other type."""
-    plain = unwrap(annotation)
+    plain = _unwrap(annotation)
     return plain if isinstance(plain, type) and issubclass(plain, BaseModel) else None
 
 
 def entry_type(annotation: Any) -> Any:
     """Return the item type of a list, or the value type of a mapping."""
-    plain = unwrap(annotation)
+    plain = _unwrap(annotation)
     match typing.get_origin(plain):
         case origin if origin is tuple:
             return typing.get_args(plain)[0]
@@ -159,11 +163,6 @@ def entry_type(annotation: Any) -> Any:
             return typing.get_args(plain)[1]
         case _:
             return None
-
-
-ANY_NAME, ANY_INDEX = "NAME", "[]"
-EXTENDS = "extends"
-"""The cluster's key for its shared files. It is in no model, because the files are merged before validation."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -197,7 +196,7 @@ class KeyTree:
     @cached_property
     def has_names(self) -> bool:
         """Whether this is a mapping whose keys the user chooses."""
-        return typing.get_origin(unwrap(self.annotation)) is dict
+        return typing.get_origin(_unwrap(self.annotation)) is dict
 
     @property
     def is_free_form(self) -> bool:

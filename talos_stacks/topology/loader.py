@@ -26,6 +26,14 @@ from talos_stacks.topology.unknown_values import ALL_KNOWN, OutputKind, UnknownV
 
 _NEED_HARDWARE = (check_vip_interface, check_volume_disks)
 
+_KEYS = ("versions", "architecture", "imageFactory", "images")
+_CHECKS = (versions.check_talos_version, versions.check_extensions, versions.check_image_source)
+_EXAMPLE = {
+    "name": "example",
+    "network": {"nodes": "192.0.2.0/24"},
+    "nodes": [{"name": "example", "role": "controlplane", "address": "192.0.2.1"}],
+}
+
 
 class TopologyError(FindingsError):
     """The stack file is invalid. Holds all errors, in file order."""
@@ -144,15 +152,6 @@ def _unknown_kind(platform: dict[object, object]) -> Finding:
     if "kind" not in platform:
         return Finding.at(path, NOTHING, "is missing", f"use one of {', '.join(PLATFORMS)}")
     return unknown_choice(path, platform["kind"], "platform", list(PLATFORMS))
-
-
-_KEYS = ("versions", "architecture", "imageFactory", "images")
-_CHECKS = (versions.check_talos_version, versions.check_extensions, versions.check_image_source)
-_EXAMPLE = {
-    "name": "example",
-    "network": {"nodes": "192.0.2.0/24"},
-    "nodes": [{"name": "example", "role": "controlplane", "address": "192.0.2.1"}],
-}
 
 
 def image_settings(cluster: Mapping[str, Any]) -> dict[str, Any]:

@@ -31,6 +31,15 @@ from talos_stacks.topology.unknown_values import OutputKind
 
 T = TypeVar("T", IPv4Address | IPv6Address, IPv4Network | IPv6Network)
 
+_REGISTRY = r"(?!index\.docker\.io$)(\*|[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?)"
+_REGISTRY_HINT = "use the name as it appears in image references, such as docker.io"
+
+DEFAULT_SUBNETS = {
+    "podSubnets": {4: "10.244.0.0/16", 6: "fc00:db8:10::/56"},
+    "serviceSubnets": {4: "10.96.0.0/12", 6: "fc00:db8:20::/112"},
+}
+"""Talos's defaults, by IP version."""
+
 
 def _one_per_family(values: tuple[T, ...]) -> tuple[T, ...]:
     """Reject an empty list, and two values of the same IP family."""
@@ -61,10 +70,6 @@ Gateways = Annotated[
     tuple[AnyAddress, ...], OneOrMany(), AfterValidator(_one_per_family), OutputKind.ADDRESS_PER_FAMILY
 ]
 Subnets = Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(_one_per_family)]
-
-
-_REGISTRY = r"(?!index\.docker\.io$)(\*|[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?)"
-_REGISTRY_HINT = "use the name as it appears in image references, such as docker.io"
 
 
 def _parse_mirror(raw: object) -> str:
@@ -166,13 +171,6 @@ class Zone(Site):
     def network(self) -> IPv4Network | None:
         """The zone's IPv4 subnet."""
         return next((subnet for subnet in self.networks if isinstance(subnet, IPv4Network)), None)
-
-
-DEFAULT_SUBNETS = {
-    "podSubnets": {4: "10.244.0.0/16", 6: "fc00:db8:10::/56"},
-    "serviceSubnets": {4: "10.96.0.0/12", 6: "fc00:db8:20::/112"},
-}
-"""Talos's defaults, by IP version."""
 
 
 def _default(key: str) -> Callable[[dict[str, Any]], tuple[IPv4Network | IPv6Network]]:

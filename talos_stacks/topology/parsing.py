@@ -15,9 +15,13 @@ from talos_stacks.topology.hints import current_name, node_key_for
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
 from talos_stacks.topology.rules.rule import Rule
 
-DROP = object()
+_DROP = object()
 """A replacement that removes the entry."""
 _MISSING = object()
+
+M = TypeVar("M", bound=BaseModel)
+# Each round removes the values that the previous round found invalid. Two or three rounds are typical.
+_MAX_ROUNDS = 20
 
 
 class Draft:
@@ -47,7 +51,7 @@ class Draft:
             value = self._at(original)
             if isinstance(part, int) and isinstance(value, list | tuple):
                 remaining = [
-                    index for index in range(len(value)) if self.replacements.get((*original, index)) is not DROP
+                    index for index in range(len(value)) if self.replacements.get((*original, index)) is not _DROP
                 ]
                 original = (*original, remaining[part] if part < len(remaining) else part)
             elif isinstance(part, str) or isinstance(value, dict):
@@ -91,25 +95,20 @@ class Draft:
 
 def _with_replacement(container: object, loc: Path, replacement: object) -> object:
     if not loc:
-        return None if replacement is DROP else replacement
+        return None if replacement is _DROP else replacement
     key, rest = loc[0], loc[1:]
     if isinstance(container, dict):
         copy = {name: value for name, value in container.items() if rest or str(name) != str(key)}
         if rest and key in copy:
             copy[key] = _with_replacement(copy[key], rest, replacement)
-        elif not rest and replacement is not DROP:
+        elif not rest and replacement is not _DROP:
             copy[key] = replacement
         return copy
     if isinstance(container, list | tuple) and isinstance(key, int) and key < len(container):
-        if not rest and replacement is DROP:
+        if not rest and replacement is _DROP:
             return [*container[:key], *container[key + 1 :]]
         return [*container[:key], _with_replacement(container[key], rest, replacement), *container[key + 1 :]]
     return container
-
-
-M = TypeVar("M", bound=BaseModel)
-# Each round removes the values that the previous round found invalid. Two or three rounds are typical.
-_MAX_ROUNDS = 20
 
 
 def parse(draft: Draft, model_class: type[M]) -> tuple[list[Finding], M | None]:
@@ -160,10 +159,10 @@ def _report_and_remove(error: ValidationError, draft: Draft, model_class: type[B
             yield to_finding(detail, path, model_class, draft.keys(path[:-1]))
     for path, _ in errors:
         field = field_at(model_class, path)
-        draft.substitute(path, example_of(field) if field is not None and field.is_required() else DROP)
+        draft.substitute(path, example_of(field) if field is not None and field.is_required() else _DROP)
     for path in intended:
         if not draft.contains_replaced(path):
-            draft.substitute(path, DROP)
+            draft.substitute(path, _DROP)
 
 
 def _intended_path(path: Path, draft: Draft, model_class: type[BaseModel]) -> Path:

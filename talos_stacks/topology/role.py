@@ -34,6 +34,12 @@ _ALLOWED_LABELS = frozenset(
 _ALLOWED_NAMESPACES = ("kubelet.kubernetes.io", "node.kubernetes.io")
 _RESTRICTED_NAMESPACES = ("kubernetes.io", "k8s.io")
 
+MachineType = Literal["controlplane", "worker"]
+_WORD = r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
+_LABEL = rf"({DOMAIN}/)?{_WORD}"
+_LABEL_HINT = "use at most 63 letters, digits, -, _ and ., optionally after a domain prefix and a slash"
+_TAINT = r"([^:]*:)?(NoSchedule|PreferNoSchedule|NoExecute)"
+
 
 def worker_may_set(label: str) -> bool:
     """Return whether Kubernetes lets a worker set this label on itself."""
@@ -54,13 +60,6 @@ def role_labels_in(annotations: Mapping[str, object]) -> dict[str, str]:
 
 def _is_within(namespace: str, parents: tuple[str, ...]) -> bool:
     return any(namespace == parent or namespace.endswith(f".{parent}") for parent in parents)
-
-
-MachineType = Literal["controlplane", "worker"]
-_WORD = r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
-_LABEL = rf"({DOMAIN}/)?{_WORD}"
-_LABEL_HINT = "use at most 63 letters, digits, -, _ and ., optionally after a domain prefix and a slash"
-_TAINT = r"([^:]*:)?(NoSchedule|PreferNoSchedule|NoExecute)"
 
 
 @dataclass(frozen=True)
@@ -104,7 +103,7 @@ ROLES: dict[str, Role] = {
 """The built-in roles. A stack adds its own under ``roles``. A role's patches are in ``patches/role/<name>/``."""
 
 
-def parse_role(raw: object, info: ValidationInfo) -> str:
+def _parse_role(raw: object, info: ValidationInfo) -> str:
     """Parse the name of a built-in role, or of a custom role listed under ``roles`` in the validation context."""
     known = list(dict.fromkeys((*ROLES, *(info.context or {}).get("roles", ()))))
     if not isinstance(raw, str) or raw not in known:
@@ -112,7 +111,7 @@ def parse_role(raw: object, info: ValidationInfo) -> str:
     return raw
 
 
-def parse_custom_role(raw: object) -> str:
+def _parse_custom_role(raw: object) -> str:
     """Parse the name of an entry under ``roles``."""
     return _parse_role_name(raw)
 
@@ -125,8 +124,8 @@ _parse_label_value = matching(
     _WORD, "a valid label value", "use at most 63 letters, digits, -, _ and ., and quote numbers"
 )
 _parse_role_name = matching(LABEL, "a valid role name", "use lowercase letters, digits and hyphens")
-RoleName = Annotated[str, PlainValidator(parse_role), WithJsonSchema({"type": "string", "examples": ["worker"]})]
-CustomRoleName = Annotated[str, *typed(parse_custom_role, "gpu", LABEL)]
+RoleName = Annotated[str, PlainValidator(_parse_role), WithJsonSchema({"type": "string", "examples": ["worker"]})]
+CustomRoleName = Annotated[str, *typed(_parse_custom_role, "gpu", LABEL)]
 Taint = Annotated[
     str, *typed(matching(_TAINT, "a valid taint", "use NoSchedule or value:NoSchedule"), "NoSchedule", _TAINT)
 ]

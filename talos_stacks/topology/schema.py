@@ -23,52 +23,13 @@ from talos_stacks.topology.role import ROLES
 
 Schema = dict[str, Any]
 
-PARTIAL_CLUSTER = {"$ref": "#/definitions/cluster"}
+_PARTIAL_CLUSTER = {"$ref": "#/definitions/cluster"}
 EXTENDS_SCHEMA = {
     "anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}],
     "description": "YAML files with shared settings, as paths from the project's folder. Later files override earlier"
     " ones, and the stack file overrides all.",
     "examples": ["shared/base.yaml"],
 }
-
-
-def partial_definitions(complete: dict[str, Schema]) -> dict[str, Schema]:
-    """Return definitions in which every key can be missing or null. List items stay complete, as lists do not merge."""
-    partial: dict[str, Schema] = {}
-
-    def relax(schema: Schema) -> Schema:
-        if "$ref" in schema:
-            name = schema["$ref"].rpartition("/")[2]
-            if name not in partial:
-                partial[name] = relax(complete[name])
-            return {**schema, "$ref": f"#/definitions/{name}"}
-        result = {key: value for key, value in schema.items() if key not in ("required", "if", "then")}
-        if "anyOf" in schema:
-            result["anyOf"] = [relax(option) for option in schema["anyOf"]]
-        for table in ("properties", "patternProperties"):
-            if table in schema:
-                result[table] = {key: _or_null(relax(value)) for key, value in schema[table].items()}
-        if isinstance(schema.get("additionalProperties"), dict):
-            result["additionalProperties"] = _or_null(relax(schema["additionalProperties"]))
-        return result
-
-    # The platforms differ only in two keys, and another file may have `platform.kind`.
-    clusters = [relax(complete[kind]) for kind in PLATFORMS]
-    keys = {EXTENDS: EXTENDS_SCHEMA, **clusters[0]["properties"]}
-    for key in ("platform", "nodes"):
-        keys[key] = _or_null({**keys[key], "anyOf": [cluster["properties"][key]["anyOf"][0] for cluster in clusters]})
-    partial["cluster"] = {**clusters[0], "title": "Cluster settings", "properties": keys}
-    return dict(sorted(partial.items()))
-
-
-def _or_null(schema: Schema) -> Schema:
-    null = {"type": "null"}
-    if "anyOf" in schema and "type" not in schema:
-        return {**schema, "anyOf": [*(option for option in schema["anyOf"] if option != null), null]}
-    value = dict(schema)
-    description = {"description": value.pop("description")} if "description" in value else {}
-    return {"anyOf": [value, null], **description}
-
 
 CLUSTER_KEY, FOUNDATION_KEY = "talos-stacks:cluster", "talos-stacks:foundation"
 _NODE_ROLE = {"nodes": {"items": {"properties": {"role": {"enum": list(ROLES)}}}}}
@@ -132,7 +93,7 @@ def stack_schema() -> dict[str, Any]:
     keys = {
         CLUSTER_KEY: {
             "if": {"required": [EXTENDS]},
-            "then": PARTIAL_CLUSTER,
+            "then": _PARTIAL_CLUSTER,
             "else": {"$ref": "#/$defs/cluster"},
             "properties": {EXTENDS: EXTENDS_SCHEMA},
             "description": "The Talos cluster that this stack manages.",
@@ -144,12 +105,12 @@ def stack_schema() -> dict[str, Any]:
         "title": "talos-stacks stack file",
         "type": "object",
         "if": {"required": ["config"]},
-        "else": PARTIAL_CLUSTER,
+        "else": _PARTIAL_CLUSTER,
         "properties": {
             "config": {"type": "object", "anyOf": [{"required": [key]} for key in keys], "properties": keys},
         },
         "$defs": dict(sorted(definitions.items())),
-        "definitions": partial_definitions(definitions),
+        "definitions": _partial_definitions(definitions),
     }
 
 
@@ -202,3 +163,41 @@ def _keep_one_example(schema: Any) -> None:
     for _, item in walk(schema):
         if isinstance(item, dict) and isinstance(item.get("examples"), list):
             item["examples"] = item["examples"][:1]
+
+
+def _partial_definitions(complete: dict[str, Schema]) -> dict[str, Schema]:
+    """Return definitions in which every key can be missing or null. List items stay complete, as lists do not merge."""
+    partial: dict[str, Schema] = {}
+
+    def relax(schema: Schema) -> Schema:
+        if "$ref" in schema:
+            name = schema["$ref"].rpartition("/")[2]
+            if name not in partial:
+                partial[name] = relax(complete[name])
+            return {**schema, "$ref": f"#/definitions/{name}"}
+        result = {key: value for key, value in schema.items() if key not in ("required", "if", "then")}
+        if "anyOf" in schema:
+            result["anyOf"] = [relax(option) for option in schema["anyOf"]]
+        for table in ("properties", "patternProperties"):
+            if table in schema:
+                result[table] = {key: _or_null(relax(value)) for key, value in schema[table].items()}
+        if isinstance(schema.get("additionalProperties"), dict):
+            result["additionalProperties"] = _or_null(relax(schema["additionalProperties"]))
+        return result
+
+    # The platforms differ only in two keys, and another file may have `platform.kind`.
+    clusters = [relax(complete[kind]) for kind in PLATFORMS]
+    keys = {EXTENDS: EXTENDS_SCHEMA, **clusters[0]["properties"]}
+    for key in ("platform", "nodes"):
+        keys[key] = _or_null({**keys[key], "anyOf": [cluster["properties"][key]["anyOf"][0] for cluster in clusters]})
+    partial["cluster"] = {**clusters[0], "title": "Cluster settings", "properties": keys}
+    return dict(sorted(partial.items()))
+
+
+def _or_null(schema: Schema) -> Schema:
+    null = {"type": "null"}
+    if "anyOf" in schema and "type" not in schema:
+        return {**schema, "anyOf": [*(option for option in schema["anyOf"] if option != null), null]}
+    value = dict(schema)
+    description = {"description": value.pop("description")} if "description" in value else {}
+    return {"anyOf": [value, null], **description}

@@ -28,8 +28,16 @@ from talos_stacks.topology.addresses import Endpoint, is_unassignable
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.unknown_values import OutputKind
 
+T = TypeVar("T")
+LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
+DOMAIN = rf"{LABEL}(\.{LABEL})*"
 
-def parse_version(raw: object) -> Version:
+_QUOTES = tuple("\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb")
+_FREE_TEXT = ("data", "reason")
+_HINT = "type the value again, without quotes or with straight ones"
+
+
+def _parse_version(raw: object) -> Version:
     """Parse a release version such as ``v1.13.9``. The ``v`` is required, and numbers are rejected."""
     version = read_version(_require_string(raw, "vMAJOR.MINOR.PATCH"))
     if version is None:
@@ -37,7 +45,7 @@ def parse_version(raw: object) -> Version:
     return version
 
 
-def parse_contract(raw: object) -> Contract:
+def _parse_contract(raw: object) -> Contract:
     """Parse a contract such as ``v1.13``. It has no patch version, and numbers are rejected."""
     contract = read_contract(_require_string(raw, "vMAJOR.MINOR"))
     if contract is None:
@@ -57,11 +65,6 @@ def _require_string(raw: object, form: str) -> str:
 def _format_hint(raw: object, read: Callable[[object], object], form: str) -> str:
     """Suggest adding the ``v`` if only that is missing, and the general format otherwise."""
     return f'use "v{raw}"' if read(f"v{raw}") else f"use {form}"
-
-
-T = TypeVar("T")
-LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
-DOMAIN = rf"{LABEL}(\.{LABEL})*"
 
 
 def text(raw: object, what: str) -> str:
@@ -104,7 +107,7 @@ def _require_host_address(address: IPv4Address | IPv6Address) -> None:
         reject("is a reserved, multicast or unspecified address", "use the address of a single host")
 
 
-def parse_address(raw: object) -> IPv4Address:
+def _parse_address(raw: object) -> IPv4Address:
     """Parse an IPv4 address."""
     address = parse_ip(raw)
     if not isinstance(address, IPv4Address):
@@ -128,7 +131,7 @@ def parse_any_network(raw: object) -> IPv4Network | IPv6Network:
     return network
 
 
-def parse_network(raw: object) -> IPv4Network:
+def _parse_network(raw: object) -> IPv4Network:
     """Parse an IPv4 network in CIDR notation."""
     network = parse_any_network(raw)
     if not isinstance(network, IPv4Network):
@@ -136,7 +139,7 @@ def parse_network(raw: object) -> IPv4Network:
     return network
 
 
-def parse_host(raw: object) -> str:
+def _parse_host(raw: object) -> str:
     """Parse a DNS name or a host IP address."""
     value = text(raw, "a DNS name or an IP address")
     try:
@@ -149,10 +152,10 @@ def parse_host(raw: object) -> str:
     return value
 
 
-def parse_certificate_name(raw: object) -> str:
+def _parse_certificate_name(raw: object) -> str:
     """Parse a certificate SAN: a host or a wildcard domain."""
     value = text(raw, "a DNS name or an IP address")
-    return value if is_domain(value.removeprefix("*.")) else parse_host(value)
+    return value if is_domain(value.removeprefix("*.")) else _parse_host(value)
 
 
 def is_domain(value: str) -> bool:
@@ -204,7 +207,7 @@ def parse_proxy(raw: object) -> str:
     return str(raw)
 
 
-def parse_endpoint(raw: object) -> Endpoint:
+def _parse_endpoint(raw: object) -> Endpoint:
     """Parse ``https://host:port``. The port is required, and a path is not allowed."""
     if isinstance(raw, Endpoint):
         return raw
@@ -224,7 +227,7 @@ def parse_endpoint(raw: object) -> Endpoint:
     return Endpoint(host, url.port, str(raw))
 
 
-def parse_talos_endpoint(raw: object) -> Endpoint:
+def _parse_talos_endpoint(raw: object) -> Endpoint:
     """Parse a host with an optional port, as a talosconfig has it."""
     if isinstance(raw, Endpoint):
         return raw
@@ -361,26 +364,21 @@ AgeRecipient = Annotated[str, *typed(matching(_RECIPIENT, "an age recipient", _R
 SnapshotLocation = Annotated[
     str, *typed(matching(_LOCATION, "a snapshot location", _LOCATION_HINT), "s3://backups/homelab")
 ]
-Host = Annotated[str, *typed(parse_host, "k8s.example.net"), OutputKind.HOST]
-CertificateName = Annotated[str, *typed(parse_certificate_name, "k8s.example.net"), OutputKind.HOST]
+Host = Annotated[str, *typed(_parse_host, "k8s.example.net"), OutputKind.HOST]
+CertificateName = Annotated[str, *typed(_parse_certificate_name, "k8s.example.net"), OutputKind.HOST]
 Https = Annotated[str, *typed(parse_https, "https://example.net", r"https://.+")]
-Address = Annotated[IPv4Address, *typed(parse_address, "192.168.1.121")]
+Address = Annotated[IPv4Address, *typed(_parse_address, "192.168.1.121")]
 AnyAddress = Annotated[IPv4Address | IPv6Address, *typed(parse_ip, "192.168.1.1"), OutputKind.ADDRESS]
-Network = Annotated[IPv4Network, *typed(parse_network, "192.168.1.0/24", _CIDR)]
+Network = Annotated[IPv4Network, *typed(_parse_network, "192.168.1.0/24", _CIDR)]
 AnyNetwork = Annotated[IPv4Network | IPv6Network, *typed(parse_any_network, "10.244.0.0/16", _CIDR)]
-VersionValue = Annotated[Version, *typed(parse_version, "v1.13.9", r"v[0-9]+\.[0-9]+\.[0-9]+")]
-ContractValue = Annotated[Contract, *typed(parse_contract, "v1.13", r"v[0-9]+\.[0-9]+")]
+VersionValue = Annotated[Version, *typed(_parse_version, "v1.13.9", r"v[0-9]+\.[0-9]+\.[0-9]+")]
+ContractValue = Annotated[Contract, *typed(_parse_contract, "v1.13", r"v[0-9]+\.[0-9]+")]
 TalosEndpointValue = Annotated[
-    Endpoint, *typed(parse_talos_endpoint, "talos.example.net:50001", r"[^/ ]+"), OutputKind.HOST
+    Endpoint, *typed(_parse_talos_endpoint, "talos.example.net:50001", r"[^/ ]+"), OutputKind.HOST
 ]
 EndpointValue = Annotated[
-    Endpoint, *typed(parse_endpoint, "https://k8s.example.net:6443", r"https://.+:[0-9]+/?"), OutputKind.URL
+    Endpoint, *typed(_parse_endpoint, "https://k8s.example.net:6443", r"https://.+:[0-9]+/?"), OutputKind.URL
 ]
-
-
-_QUOTES = tuple("\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb")
-_FREE_TEXT = ("data", "reason")
-_HINT = "type the value again, without quotes or with straight ones"
 
 
 def warn_of_pasted_text(cluster: object) -> Iterator[Finding]:

@@ -21,7 +21,7 @@ from talos_stacks.machinery.releases.talos_features import (
 from talos_stacks.machinery.releases.versions import Release
 
 # The protobuf messages of Talos resources. Each maps a type to the names of the fields that have it.
-MESSAGES = {
+_MESSAGES = {
     "disk": {
         "uint": "size io_size sector_size",
         "bool": "readonly rotational cdrom",
@@ -72,14 +72,14 @@ MESSAGES = {
     "address": {},
 }
 # The fields that only some releases have.
-OPTIONAL_FIELDS = {
+_OPTIONAL_FIELDS = {
     ("link", "vrf_master"): has_vrf_master_field,
     ("link", "veth"): has_veth_field,
     ("disk", "firmware_version"): has_firmware_version_field,
 }
 
 # The overloads of each operator and function. A leading dot marks a method, whose receiver is the first argument.
-FUNCTIONS = """
+_FUNCTIONS = """
 !: (bool) bool
 -: (int) int, (double) double
 && ||: (bool, bool) bool
@@ -112,7 +112,7 @@ matches .matches .contains .endsWith .startsWith: (string, string) bool
 .getDate .getDayOfMonth .getDayOfWeek .getDayOfYear .getFullYear .getMonth: (timestamp) int, (timestamp, string) int
 .getHours .getMilliseconds .getMinutes .getSeconds: (timestamp) int, (timestamp, string) int, (duration) int
 """
-OPTIONAL = """
+_OPTIONAL = """
 [?]: (list(A), int) optional(A), (map(A, B), A) optional(B), (optional(list(A)), int) optional(A), \
 (optional(map(A, B)), A) optional(B)
 []: (optional(list(A)), int) optional(A), (optional(map(A, B)), A) optional(B)
@@ -129,25 +129,39 @@ _GLOB = "glob: (string, string) bool\n"
 _UNITS = {"uint": "KiB MiB GiB TiB PiB EiB kB MB GB TB PB EB"}
 _CLASSES = {"int": "Besteffort Burstable Guaranteed Podruntime System"}
 
+Type: TypeAlias = tuple[Union[str, "Type"], ...]
+Overload: TypeAlias = tuple[tuple[Type, ...], Type]
+DYN: Type = ("dyn",)
+BOOL: Type = ("bool",)
+_NULLABLE = frozenset(("null", "dyn", "optional", "duration", "timestamp", *_MESSAGES))
+_TOKEN = re.compile(r"\w+|[(),]")
+
+__all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
+
+_TYPES = frozenset(("bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint"))
+_MAX_QUOTE = 300  # characters
+_MAX_TYPE = 200
+"""Characters of a macro's type. Each macro in a chain can double it."""
+
 
 @dataclass(frozen=True, eq=False)
 class Context:
     """A CEL environment: variables, functions and the required result type. ``optional`` enables the ``?`` syntax."""
 
     names: tuple[Mapping[str, str], ...]
-    functions: str = FUNCTIONS
+    functions: str = _FUNCTIONS
     result: str = "bool"
     optional: bool = False
 
 
 _PRESSURE = [f"memory_{kind}_{span}" for kind in ("some", "full") for span in ("avg10", "avg60", "avg300", "total")]
 _USAGE = ["memory_current", "memory_peak", "memory_max"]
-DISK = Context(({"disk": "disk", "bool": "system_disk"}, _UNITS), FUNCTIONS + _GLOB)
+DISK = Context(({"disk": "disk", "bool": "system_disk"}, _UNITS), _FUNCTIONS + _GLOB)
 VOLUME = Context(({"volume": "volume", "disk": "disk"}, _UNITS))
 MEMBER = Context(
-    ({"volume": "volume", "disk": "disk", "string": "volume_id", "bool": "system_disk"}, _UNITS), FUNCTIONS + _GLOB
+    ({"volume": "volume", "disk": "disk", "string": "volume_id", "bool": "system_disk"}, _UNITS), _FUNCTIONS + _GLOB
 )
-LINK = Context(({"link": "link"},), f"{FUNCTIONS}{_GLOB}mac: (bytes) string\n")
+LINK = Context(({"link": "link"},), f"{_FUNCTIONS}{_GLOB}mac: (bytes) string\n")
 OOM_TRIGGER = Context(
     (
         {
@@ -158,27 +172,19 @@ OOM_TRIGGER = Context(
         _UNITS,
         _CLASSES,
     ),
-    f"{FUNCTIONS}{OPTIONAL}multiply_qos_vectors: (map(dyn, double), map(dyn, double)) double\n",
+    f"{_FUNCTIONS}{_OPTIONAL}multiply_qos_vectors: (map(dyn, double), map(dyn, double)) double\n",
     optional=True,
 )
 OOM_RANKING = Context(
     ({"optional(uint)": " ".join(_USAGE), "string": "path", "int": "class"}, _UNITS, _CLASSES),
-    FUNCTIONS + OPTIONAL,
+    _FUNCTIONS + _OPTIONAL,
     "double",
     optional=True,
 )
 
 
-Type: TypeAlias = tuple[Union[str, "Type"], ...]
-Overload: TypeAlias = tuple[tuple[Type, ...], Type]
-DYN: Type = ("dyn",)
-BOOL: Type = ("bool",)
-_NULLABLE = frozenset(("null", "dyn", "optional", "duration", "timestamp", *MESSAGES))
-_TOKEN = re.compile(r"\w+|[(),]")
-
-
 @lru_cache(maxsize=1024)
-def parse_type(text: str) -> Type:
+def _parse_type(text: str) -> Type:
     """Parse a type such as ``map(int, list(A))``."""
     parsed, _ = _parse(_TOKEN.findall(text), 0)
     return parsed
@@ -195,30 +201,30 @@ def _parse(tokens: list[str], position: int) -> tuple[Type, int]:
     return (name, *parts), position
 
 
-def format_type(kind: Type) -> str:
+def _format_type(kind: Type) -> str:
     """Format a type for messages."""
     if _is_type_variable(kind):
         return "dyn"
-    inner = ", ".join(map(format_type, _parameters(kind)))
+    inner = ", ".join(map(_format_type, _parameters(kind)))
     return f"{kind[0]}({inner})" if inner else str(kind[0])
 
 
 @cache
-def variables_of(context: Context) -> Mapping[str, Type]:
+def _variables_of(context: Context) -> Mapping[str, Type]:
     """Return the variables of a context with their types."""
     return {
-        name: parse_type(kind) for group in context.names for kind, names in group.items() for name in names.split()
+        name: _parse_type(kind) for group in context.names for kind, names in group.items() for name in names.split()
     }
 
 
 @cache
-def fields_of(message: str) -> Mapping[str, Type]:
+def _fields_of(message: str) -> Mapping[str, Type]:
     """Return the fields of a message with their types."""
-    return {name: parse_type(kind) for kind, names in MESSAGES[message].items() for name in names.split()}
+    return {name: _parse_type(kind) for kind, names in _MESSAGES[message].items() for name in names.split()}
 
 
 @cache
-def overloads_of(context: Context) -> Mapping[str, Sequence[Overload]]:
+def _overloads_of(context: Context) -> Mapping[str, Sequence[Overload]]:
     """Return the overloads of each operator and function in a context."""
     overloads: dict[str, list[Overload]] = {}
     for row in context.functions.strip().splitlines():
@@ -256,7 +262,7 @@ class TypeInference:
 
     def call(self, name: str, arguments: Sequence[Type]) -> Type:
         """Return the result type of an operator or function. Raises ValueError if no overload matches."""
-        overloads = overloads_of(self._context).get(name)
+        overloads = _overloads_of(self._context).get(name)
         if overloads is None:
             raise ValueError(f"unknown function {name.removeprefix('.')}")
         result_type: Type | None = None
@@ -273,7 +279,7 @@ class TypeInference:
                 self._bindings = saved_bindings
         if result_type is None:
             raise ValueError(
-                _no_overload_message(name, [format_type(self.resolve(argument)) for argument in arguments])
+                _no_overload_message(name, [_format_type(self.resolve(argument)) for argument in arguments])
             )
         return result_type
 
@@ -317,16 +323,16 @@ class TypeInference:
         if target[0] == "optional":
             inner = self.field_type(next(_parameters(target)), name)
             return inner if inner[0] == "optional" else ("optional", inner)
-        if isinstance(target[0], str) and target[0] in MESSAGES:
-            is_present = OPTIONAL_FIELDS.get((target[0], name))
-            if name not in fields_of(target[0]) or (is_present and not is_present(self._release)):
+        if isinstance(target[0], str) and target[0] in _MESSAGES:
+            is_present = _OPTIONAL_FIELDS.get((target[0], name))
+            if name not in _fields_of(target[0]) or (is_present and not is_present(self._release)):
                 raise ValueError(f"{target[0]} has no field {name}")
-            return fields_of(target[0])[name]
+            return _fields_of(target[0])[name]
         if target[0] == "map":
             return list(_parameters(target))[1]
         if target[0] == "dyn" or _is_type_variable(target):
             return DYN
-        raise ValueError(f"{format_type(target)} has no field {name}")
+        raise ValueError(f"{_format_type(target)} has no field {name}")
 
     def iteration_type(self, target: Type) -> Type:
         """Return the type of a macro's iteration variable. Raises ValueError if the target is not iterable."""
@@ -335,7 +341,7 @@ class TypeInference:
             return next(_parameters(target))
         if target[0] == "dyn" or _is_type_variable(target):
             return DYN
-        raise ValueError(f"{format_type(target)} is not iterable")
+        raise ValueError(f"{_format_type(target)} is not iterable")
 
 
 def _is_type_variable(kind: Type) -> bool:
@@ -360,14 +366,6 @@ def _no_overload_message(name: str, arguments: list[str]) -> str:
     return f"{' '.join(terms)} is not defined"
 
 
-__all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
-
-_TYPES = frozenset(("bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint"))
-_MAX_QUOTE = 300  # characters
-_MAX_TYPE = 200
-"""Characters of a macro's type. Each macro in a chain can double it."""
-
-
 @lru_cache(maxsize=256)
 def expression_problem(text: str, context: Context, release: Release = DEFAULT_RELEASE) -> str:
     """Return why Talos would reject an expression or which limit it exceeds, or an empty string."""
@@ -375,11 +373,11 @@ def expression_problem(text: str, context: Context, release: Release = DEFAULT_R
     if len(quote) > _MAX_QUOTE:
         quote = f"{quote[:_MAX_QUOTE]}..."
     try:
-        result = types.resolve(_infer(parse(text, has_optionals=context.optional), variables_of(context), types))
+        result = types.resolve(_infer(parse(text, has_optionals=context.optional), _variables_of(context), types))
     except (CelError, ValueError) as error:
         return f"{error} in: {quote}"
     if result != (context.result,):
-        return f"the expression must return {context.result}, not {format_type(result)}: {quote}"
+        return f"the expression must return {context.result}, not {_format_type(result)}: {quote}"
     return ""
 
 
@@ -413,7 +411,7 @@ def _combine(node: Expr, operands: list[Type], types: TypeInference) -> Type:
 
 def _infer_macro(node: Expr, variables: Mapping[str, Type], types: TypeInference) -> Type:
     target = _infer(node.operands[0], variables, types)
-    if len(format_type(target)) > _MAX_TYPE:
+    if len(_format_type(target)) > _MAX_TYPE:
         raise CelError(f"{node.name}() is applied to a value that is nested too deeply")
     is_optional = node.name in OPTIONAL_MACROS
     item = types.call(".value", (target,)) if is_optional else types.iteration_type(target)

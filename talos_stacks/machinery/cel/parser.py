@@ -28,6 +28,20 @@ _CONTROL_CHARACTERS = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 _RAW = re.compile(r"[bB]?[rR]")
 _ESCAPE = re.compile(r"""\\(?:[abfnrtv"'`?\\]|[xX][0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2})""")
 
+_PRECEDENCE = (("||",), ("&&",), ("==", "!=", "<", "<=", ">", ">=", "in"), ("+", "-"), ("*", "/", "%"))
+# The argument counts of each macro. A call with any other count is treated as a function call, and fails.
+_MACROS = {"all": (2,), "exists": (2,), "exists_one": (2,), "map": (2, 3), "filter": (2,)}
+OPTIONAL_MACROS = {"optMap": (2,), "optFlatMap": (2,)}
+_RESERVED = frozenset(
+    re.findall(
+        r"\w+",
+        "as break const continue else false for function if import in let loop namespace null package return true var "
+        "void while",
+    )
+)
+_LITERALS = {"true": ("bool", True), "false": ("bool", False), "null": ("null", None)}
+_TOO_DEEP = f"the expression is nested too deeply (the limit is {SELECTOR_DEPTH} levels)"
+
 
 class CelError(Exception):
     """A syntax or name error in a CEL expression."""
@@ -50,7 +64,7 @@ def tokenize(text: str) -> list[tuple[str, str]]:
     return [*result, ("end", "")]
 
 
-def unquote(token: str) -> str | bytes:
+def _unquote(token: str) -> str | bytes:
     """Return the value of a string or bytes literal. Raises CelError."""
     quoted = token.lstrip("bBrR")
     is_bytes = "b" in token.removesuffix(quoted).lower()
@@ -76,21 +90,6 @@ def _unescape(match: re.Match[str]) -> str:
 def _has_valid_escapes(text: str) -> bool:
     """Return whether a string literal is raw, or all of its backslashes start valid escape sequences."""
     return bool(_RAW.match(text)) or "\\" not in _ESCAPE.sub("", text)
-
-
-_PRECEDENCE = (("||",), ("&&",), ("==", "!=", "<", "<=", ">", ">=", "in"), ("+", "-"), ("*", "/", "%"))
-# The argument counts of each macro. A call with any other count is treated as a function call, and fails.
-_MACROS = {"all": (2,), "exists": (2,), "exists_one": (2,), "map": (2, 3), "filter": (2,)}
-OPTIONAL_MACROS = {"optMap": (2,), "optFlatMap": (2,)}
-_RESERVED = frozenset(
-    re.findall(
-        r"\w+",
-        "as break const continue else false for function if import in let loop namespace null package return true var "
-        "void while",
-    )
-)
-_LITERALS = {"true": ("bool", True), "false": ("bool", False), "null": ("null", None)}
-_TOO_DEEP = f"the expression is nested too deeply (the limit is {SELECTOR_DEPTH} levels)"
 
 
 @dataclass
@@ -279,7 +278,7 @@ class _Parser:
         if kind in ("int", "uint", "float"):
             return _number(kind, text)
         if kind == "text":
-            value = unquote(text)
+            value = _unquote(text)
             return Expr("literal", "bytes" if isinstance(value, bytes) else "string", value=value)
         if kind == "name" or text == ".":
             return self._name(self._next()[1] if text == "." else text)

@@ -26,6 +26,47 @@ CONTROL_PLANE_KINDS = (
 )
 _LABEL = "node-role.kubernetes.io/control-plane"
 
+# For each document kind, the v1alpha1 fields that must be absent.
+_MUST_BE_ABSENT = {
+    "DiscoveryServiceConfig": "cluster.discovery",
+    "ImageCacheConfig": "machine.features.imageCache",
+    "KubeAPIServerCAConfig": "cluster.ca",
+    "KubeAPIServerConfig": "cluster.apiServer",
+    "KubeAggregatorCAConfig": "cluster.aggregatorCA",
+    "KubeClusterConfig": "cluster.controlPlane.endpoint",
+    "KubeControllerManagerConfig": "cluster.controllerManager machine.controlPlane.controllerManager",
+    "KubeCoreDNSConfig": "cluster.coreDNS",
+    "KubeCredentialProviderConfig": "machine.kubelet",
+    "KubeFlannelCNIConfig": "cluster.network",
+    "KubeNetworkConfig": "cluster.network",
+    "KubeNodeConfig": "cluster.allowSchedulingOnControlPlanes cluster.allowSchedulingOnMasters "
+    "machine.kubelet.skipNodeRegistration machine.kubelet.registerWithFQDN machine.kubelet.nodeIP "
+    "machine.nodeLabels machine.nodeAnnotations machine.nodeTaints",
+    "KubePrismConfig": "machine.features.kubePrism",
+    "KubeProxyConfig": "cluster.proxy",
+    "KubeSchedulerConfig": "cluster.scheduler machine.controlPlane.scheduler",
+    "KubeServiceAccountConfig": "cluster.serviceAccount",
+    "KubeSpanConfig": "machine.network.kubespan",
+    "KubeTalosAPIAccessConfig": "machine.features.kubernetesTalosAPIAccess",
+    "KubeletConfig": "machine.kubelet",
+    "ResolverConfig": "machine.network.searchDomains",
+    "UnattendedInstallConfig": "machine.install",
+}
+# For each document kind, the v1alpha1 fields that must be absent, empty, 0 or false.
+_MUST_BE_EMPTY = {
+    "CRIBaseRuntimeSpecConfig": "machine.baseRuntimeSpecOverrides",
+    "DiscoveryIdentityConfig": "cluster.id cluster.secret",
+    "HostnameConfig": "machine.network.hostname machine.features.stableHostname",
+    "KubeAPIServerConfig": "cluster.controlPlane.localAPIServerPort",
+    "KubeAdmissionControlConfig": "cluster.apiServer.admissionControl",
+    "KubeAuditPolicyConfig": "cluster.apiServer.auditPolicy",
+    "KubeAuthorizerConfig": "cluster.apiServer.admissionControl",
+    "KubeClusterConfig": "cluster.clusterName",
+    "KubeEtcdEncryptionConfig": "cluster.secretboxEncryptionSecret cluster.aescbcEncryptionSecret",
+    "ResolverConfig": "machine.network.disableSearchDomain",
+    "TimeSyncConfig": "machine.time.disabled machine.time.servers machine.time.bootTimeout",
+}
+
 
 def check_cross_document(configuration: Configuration, mode: str, problems: Problems) -> None:
     """Run the checks that involve more than one document."""
@@ -101,48 +142,6 @@ def _check_control_plane(configuration: Configuration, problems: Problems) -> No
     for node in configuration.of_kind("KubeNodeConfig"):
         if _LABEL not in node.values.get("labels", {}) and not node.values.get("skipNodeRegistration"):
             problems.for_document(node.title).warn("labels", f"should have {_LABEL} on a control plane")
-
-
-# For each document kind, the v1alpha1 fields that must be absent.
-_MUST_BE_ABSENT = {
-    "DiscoveryServiceConfig": "cluster.discovery",
-    "ImageCacheConfig": "machine.features.imageCache",
-    "KubeAPIServerCAConfig": "cluster.ca",
-    "KubeAPIServerConfig": "cluster.apiServer",
-    "KubeAggregatorCAConfig": "cluster.aggregatorCA",
-    "KubeClusterConfig": "cluster.controlPlane.endpoint",
-    "KubeControllerManagerConfig": "cluster.controllerManager machine.controlPlane.controllerManager",
-    "KubeCoreDNSConfig": "cluster.coreDNS",
-    "KubeCredentialProviderConfig": "machine.kubelet",
-    "KubeFlannelCNIConfig": "cluster.network",
-    "KubeNetworkConfig": "cluster.network",
-    "KubeNodeConfig": "cluster.allowSchedulingOnControlPlanes cluster.allowSchedulingOnMasters "
-    "machine.kubelet.skipNodeRegistration machine.kubelet.registerWithFQDN machine.kubelet.nodeIP "
-    "machine.nodeLabels machine.nodeAnnotations machine.nodeTaints",
-    "KubePrismConfig": "machine.features.kubePrism",
-    "KubeProxyConfig": "cluster.proxy",
-    "KubeSchedulerConfig": "cluster.scheduler machine.controlPlane.scheduler",
-    "KubeServiceAccountConfig": "cluster.serviceAccount",
-    "KubeSpanConfig": "machine.network.kubespan",
-    "KubeTalosAPIAccessConfig": "machine.features.kubernetesTalosAPIAccess",
-    "KubeletConfig": "machine.kubelet",
-    "ResolverConfig": "machine.network.searchDomains",
-    "UnattendedInstallConfig": "machine.install",
-}
-# For each document kind, the v1alpha1 fields that must be absent, empty, 0 or false.
-_MUST_BE_EMPTY = {
-    "CRIBaseRuntimeSpecConfig": "machine.baseRuntimeSpecOverrides",
-    "DiscoveryIdentityConfig": "cluster.id cluster.secret",
-    "HostnameConfig": "machine.network.hostname machine.features.stableHostname",
-    "KubeAPIServerConfig": "cluster.controlPlane.localAPIServerPort",
-    "KubeAdmissionControlConfig": "cluster.apiServer.admissionControl",
-    "KubeAuditPolicyConfig": "cluster.apiServer.auditPolicy",
-    "KubeAuthorizerConfig": "cluster.apiServer.admissionControl",
-    "KubeClusterConfig": "cluster.clusterName",
-    "KubeEtcdEncryptionConfig": "cluster.secretboxEncryptionSecret cluster.aescbcEncryptionSecret",
-    "ResolverConfig": "machine.network.disableSearchDomain",
-    "TimeSyncConfig": "machine.time.disabled machine.time.servers machine.time.bootTimeout",
-}
 
 
 def conflicting_fields(kind: str) -> tuple[tuple[str, ...], ...]:

@@ -21,6 +21,13 @@ from talos_stacks.machinery.values import NonStringKeyMap, get
 _SPEC = STRUCTS["specs.Spec"]
 _ANYTHING = AnyMap()
 
+_TYPES = {"init": "init", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
+_MANAGED_KUBELET_FIELDS = (
+    "apiVersion authentication authorization cgroupRoot kind kubeletCgroups port protectKernelDefaults resolvConf "
+    "rotateCertificates systemCgroups staticPodPath seccompDefault"
+)
+_DISK_TYPES = ("nvme", "sd", "hdd", "ssd")
+
 
 def check_runtime_spec(overrides: Any, problems: Problems) -> None:
     """Reject values that JSON cannot represent, and values whose type differs from the OCI runtime spec."""
@@ -71,14 +78,6 @@ def _is_in_range(value: Any, name: str) -> bool:
     bits = int(name.lstrip("uint") or 64)
     low, high = (0, 2**bits) if name.startswith("u") else (-(2 ** (bits - 1)), 2 ** (bits - 1))
     return isinstance(value, int | float) and not isinstance(value, bool) and value % 1 == 0 and low <= value < high
-
-
-_TYPES = {"init": "init", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
-_MANAGED_KUBELET_FIELDS = (
-    "apiVersion authentication authorization cgroupRoot kind kubeletCgroups port protectKernelDefaults resolvConf "
-    "rotateCertificates systemCgroups staticPodPath seccompDefault"
-)
-_DISK_TYPES = ("nvme", "sd", "hdd", "ssd")
 
 
 def machine_type(machine: Values) -> str:

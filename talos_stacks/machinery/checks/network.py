@@ -24,8 +24,11 @@ from talos_stacks.machinery.values import get
 _KUBESPAN_MINIMUM_MTU = 1280
 _RESERVED_PRIORITIES = (0, 32500, 32766, 32767)
 
+_LINK_NAME_LENGTH = 15
+_RESERVED_TABLES = ("unspec", "default", "main", "local")
 
-def check_hostname(values: Values, problems: Problems) -> None:
+
+def _check_hostname(values: Values, problems: Problems) -> None:
     """Check a HostnameConfig."""
     auto, name = values.get("auto"), values.get("hostname", "")
     if not name and (auto is None or (auto == "off" and not allows_only_auto_off(problems.release))):
@@ -50,14 +53,14 @@ def check_vip(values: Values, problems: Problems) -> None:
         problems.error("link", "is missing; set it to the name of a link")
 
 
-def check_hcloud_vip(values: Values, problems: Problems) -> None:
+def _check_hcloud_vip(values: Values, problems: Problems) -> None:
     """Check an HCloudVIPConfig."""
     check_vip(values, problems)
     if not values.get("apiToken"):
         problems.error("apiToken", "is missing")
 
 
-def check_static_host(values: Values, problems: Problems) -> None:
+def _check_static_host(values: Values, problems: Problems) -> None:
     """Check a StaticHostConfig."""
     if not is_address(values.get("name", ""), zone=True):
         problems.error("name", "must be an IP address")
@@ -65,7 +68,7 @@ def check_static_host(values: Values, problems: Problems) -> None:
         problems.error("hostnames", "is empty")
 
 
-def check_time_sync(values: Values, problems: Problems) -> None:
+def _check_time_sync(values: Values, problems: Problems) -> None:
     """Check a TimeSyncConfig."""
     check_not_negative(values, problems, "bootTimeout")
     if "ntp" in values and "ptp" in values:
@@ -75,7 +78,7 @@ def check_time_sync(values: Values, problems: Problems) -> None:
             problems.error("ntp.servers:", "is an IP address, but NTS requires hostnames", value=server)
 
 
-def check_resolver(values: Values, problems: Problems) -> None:
+def _check_resolver(values: Values, problems: Problems) -> None:
     """Check a ResolverConfig."""
     if not checks_resolvers(problems.release):
         return
@@ -106,7 +109,7 @@ def check_dhcp(values: Values, problems: Problems) -> None:
         problems.error("", "duidRaw and clientIdentifier: duid must be set together", "clientIdentifier")
 
 
-def check_kubespan_config(values: Values, problems: Problems) -> None:
+def _check_kubespan_config(values: Values, problems: Problems) -> None:
     """Check a KubeSpanConfig."""
     if values.get("mtu", _KUBESPAN_MINIMUM_MTU) < _KUBESPAN_MINIMUM_MTU:
         problems.error("mtu", f"must be at least {_KUBESPAN_MINIMUM_MTU}")
@@ -115,7 +118,7 @@ def check_kubespan_config(values: Values, problems: Problems) -> None:
             problems.error("filters.endpoints:", "is not a valid subnet", value=subnet)
 
 
-def check_network_rule(values: Values, problems: Problems) -> None:
+def _check_network_rule(values: Values, problems: Problems) -> None:
     """Check a NetworkRuleConfig. Like Talos, report only the first problem."""
     ports = (values.get("portSelector") or {}).get("ports", [])
     if not values.get("name"):
@@ -143,13 +146,13 @@ def _parse_port_range(port: int | str) -> tuple[int, int]:
     return int(low), int(high or low)
 
 
-def check_blackhole(values: Values, problems: Problems) -> None:
+def _check_blackhole(values: Values, problems: Problems) -> None:
     """Check a BlackholeRouteConfig."""
     if not is_prefix(values.get("name", "")):
         problems.error("name", "must be a subnet")
 
 
-def check_routing_rule(values: Values, problems: Problems) -> None:
+def _check_routing_rule(values: Values, problems: Problems) -> None:
     """Check a RoutingRuleConfig."""
     name = values.get("name", "")
     if not (name.isdecimal() and int(name) < 2**32):
@@ -163,12 +166,12 @@ def check_routing_rule(values: Values, problems: Problems) -> None:
         problems.error("fwMask", "requires fwMark")
 
 
-def check_tcp_probe(values: Values, problems: Problems) -> None:
+def _check_tcp_probe(values: Values, problems: Problems) -> None:
     """Check a TCPProbeConfig."""
     _check_probe(values, "endpoint", problems)
 
 
-def check_http_probe(values: Values, problems: Problems) -> None:
+def _check_http_probe(values: Values, problems: Problems) -> None:
     """Check an HTTPProbeConfig."""
     _check_probe(values, "url", problems)
     url = parse_go_url(values.get("url", ""))
@@ -183,11 +186,7 @@ def _check_probe(values: Values, target: str, problems: Problems) -> None:
     check_not_negative(values, problems, "timeout", "interval", "failureThreshold")
 
 
-_LINK_NAME_LENGTH = 15
-_RESERVED_TABLES = ("unspec", "default", "main", "local")
-
-
-def check_link(values: Values, problems: Problems) -> None:
+def _check_link(values: Values, problems: Problems) -> None:
     """Check the fields that all link documents share: name, addresses and routes."""
     require_name(values, problems)
     for index, address in enumerate(values.get("addresses", ())):
@@ -200,7 +199,7 @@ def check_link(values: Values, problems: Problems) -> None:
                 problems.error(f"routes[{index}].{key}", "must not be the unspecified address; omit it instead")
 
 
-def check_bond_config(values: Values, problems: Problems) -> None:
+def _check_bond_config(values: Values, problems: Problems) -> None:
     """Check a BondConfig."""
     if not values.get("links"):
         problems.error("links", "is empty")
@@ -210,26 +209,26 @@ def check_bond_config(values: Values, problems: Problems) -> None:
         for key in ("miimon", "updelay", "downdelay"):
             if key not in values:
                 problems.warn(key, "is not set for an 802.3ad bond")
-    check_link(values, problems)
+    _check_link(values, problems)
 
 
-def check_vlan(values: Values, problems: Problems) -> None:
+def _check_vlan(values: Values, problems: Problems) -> None:
     """Check a VLANConfig."""
     if not 1 <= values.get("vlanID", 0) <= 4094:
         problems.error("vlanID", "must be from 1 to 4094")
     if not values.get("parent"):
         problems.error("parent", "is missing; set it to the parent link")
-    check_link(values, problems)
+    _check_link(values, problems)
 
 
-def check_vrf(values: Values, problems: Problems) -> None:
+def _check_vrf(values: Values, problems: Problems) -> None:
     """Check a VRFConfig."""
     if (table := values.get("table", "unspec")) in _RESERVED_TABLES:
         problems.error("table", f"{table} is reserved")
-    check_link(values, problems)
+    _check_link(values, problems)
 
 
-def check_wireguard(values: Values, problems: Problems) -> None:
+def _check_wireguard(values: Values, problems: Problems) -> None:
     """Check a WireguardConfig."""
     if not is_wireguard_key(values.get("privateKey", "")):
         problems.error("privateKey", "must be 32 bytes encoded in base64")
@@ -240,13 +239,13 @@ def check_wireguard(values: Values, problems: Problems) -> None:
             if (peer.get(key) or key == "publicKey") and not is_wireguard_key(peer.get(key, "")):
                 problems.error(f"peers[{index}].{key}", "must be 32 bytes encoded in base64")
         check_not_negative(peer, problems.nested(f"peers[{index}]"), "persistentKeepaliveInterval")
-    check_link(values, problems)
+    _check_link(values, problems)
 
 
-def check_veth(values: Values, problems: Problems) -> None:
+def _check_veth(values: Values, problems: Problems) -> None:
     """Check both ends of a VethConfig."""
     for end, end_problems in ((values, problems), (values.get("peer") or {}, problems.nested("peer"))):
-        check_link(end, end_problems)
+        _check_link(end, end_problems)
         if (name := end.get("name", "")) and not _is_link_name(name):
             end_problems.error("name", "must have at most 15 bytes and no space, colon, slash or control character")
 
@@ -256,7 +255,7 @@ def _is_link_name(name: str) -> bool:
     return is_short and name not in (".", "..") and name.isprintable() and not re.search("[ /:]", name)
 
 
-def check_alias(values: Values, problems: Problems) -> None:
+def _check_alias(values: Values, problems: Problems) -> None:
     """Check a LinkAliasConfig."""
     name = values.get("name", "")
     prefix, percent, suffix = name.partition("%")
@@ -267,7 +266,7 @@ def check_alias(values: Values, problems: Problems) -> None:
     check_match(get(values, "selector", "match"), "selector.match", LINK, problems)
 
 
-def check_bgp(values: Values, problems: Problems) -> None:
+def _check_bgp(values: Values, problems: Problems) -> None:
     """Check a BGPInstanceConfig."""
     for key in ("name", "localASN"):
         if not values.get(key):
@@ -324,29 +323,29 @@ def _is_subnet(prefix: str) -> bool:
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "HostnameConfig": check_hostname,
+    "HostnameConfig": _check_hostname,
     "Layer2VIPConfig": check_vip,
-    "HCloudVIPConfig": check_hcloud_vip,
-    "StaticHostConfig": check_static_host,
-    "TimeSyncConfig": check_time_sync,
-    "ResolverConfig": check_resolver,
+    "HCloudVIPConfig": _check_hcloud_vip,
+    "StaticHostConfig": _check_static_host,
+    "TimeSyncConfig": _check_time_sync,
+    "ResolverConfig": _check_resolver,
     "DHCPv4Config": check_dhcp,
     "DHCPv6Config": check_dhcp,
-    "KubeSpanConfig": check_kubespan_config,
-    "NetworkRuleConfig": check_network_rule,
-    "BlackholeRouteConfig": check_blackhole,
-    "RoutingRuleConfig": check_routing_rule,
-    "TCPProbeConfig": check_tcp_probe,
-    "HTTPProbeConfig": check_http_probe,
-    "LinkConfig": check_link,
-    "DummyLinkConfig": check_link,
-    "BridgeConfig": check_link,
-    "BondConfig": check_bond_config,
-    "VLANConfig": check_vlan,
-    "VRFConfig": check_vrf,
-    "WireguardConfig": check_wireguard,
-    "VethConfig": check_veth,
-    "LinkAliasConfig": check_alias,
+    "KubeSpanConfig": _check_kubespan_config,
+    "NetworkRuleConfig": _check_network_rule,
+    "BlackholeRouteConfig": _check_blackhole,
+    "RoutingRuleConfig": _check_routing_rule,
+    "TCPProbeConfig": _check_tcp_probe,
+    "HTTPProbeConfig": _check_http_probe,
+    "LinkConfig": _check_link,
+    "DummyLinkConfig": _check_link,
+    "BridgeConfig": _check_link,
+    "BondConfig": _check_bond_config,
+    "VLANConfig": _check_vlan,
+    "VRFConfig": _check_vrf,
+    "WireguardConfig": _check_wireguard,
+    "VethConfig": _check_veth,
+    "LinkAliasConfig": _check_alias,
     "EthernetConfig": require_name,
-    "BGPInstanceConfig": check_bgp,
+    "BGPInstanceConfig": _check_bgp,
 }

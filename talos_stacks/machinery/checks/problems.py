@@ -15,6 +15,15 @@ from talos_stacks.machinery.values import get
 
 Values = Mapping[str, Any]
 
+_SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
+_NAME = re.compile(r"([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]")
+_DNS = re.compile(r"[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*[._]?")
+TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+"""The valid taint effects."""
+_RESERVED = ("talos.dev/owned-labels", "talos.dev/owned-annotations", "talos.dev/owned-taints")
+_ANNOTATIONS_LIMIT = 256 * 1024
+_NAME_LIMIT = 63
+
 
 @dataclass
 class Problems:
@@ -132,16 +141,6 @@ def has_port(text: str) -> bool:
     return bool(colon and port is not None and (":" not in host or (host.startswith("[") and host.endswith("]"))))
 
 
-_SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
-_NAME = re.compile(r"([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]")
-_DNS = re.compile(r"[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*[._]?")
-TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-"""The valid taint effects."""
-_RESERVED = ("talos.dev/owned-labels", "talos.dev/owned-annotations", "talos.dev/owned-taints")
-_ANNOTATIONS_LIMIT = 256 * 1024
-_NAME_LIMIT = 63
-
-
 def is_subdomain(name: str) -> bool:
     """Return whether a name is a DNS subdomain name, as most Kubernetes objects require."""
     return len(name) <= 253 and bool(_SUBDOMAIN.fullmatch(name))
@@ -159,7 +158,7 @@ def label_key_problem(key: str) -> str:
     return ""
 
 
-def value_problem(value: str) -> str:
+def _value_problem(value: str) -> str:
     """Return the problem with a label or taint value, or an empty string."""
     if not value or (len(value) <= _NAME_LIMIT and _NAME.fullmatch(value)):
         return ""
@@ -169,7 +168,7 @@ def value_problem(value: str) -> str:
 def check_labels(location: str, labels: dict[str, str], problems: Problems) -> None:
     """Check the labels of a node."""
     for key in sorted(labels):
-        for text, problem in ((key, label_key_problem(key)), (labels[key], value_problem(labels[key]))):
+        for text, problem in ((key, label_key_problem(key)), (labels[key], _value_problem(labels[key]))):
             if problem:
                 problems.error(f"{location}:", problem, value=text)
 
@@ -196,7 +195,7 @@ def check_taints(location: str, taints: dict[str, str], problems: Problems) -> N
             problems.error(
                 f"{location}: the effect", f"of {key} must be one of {', '.join(TAINT_EFFECTS)}", value=effect
             )
-        elif colon and (problem := value_problem(value)):
+        elif colon and (problem := _value_problem(value)):
             problems.error(f"{location}:", problem, value=value)
 
 

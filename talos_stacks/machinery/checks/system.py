@@ -28,8 +28,24 @@ from talos_stacks.machinery.values import get
 
 _WATCHDOG_MINIMUM = 10
 
+_MANAGED_FILES = re.compile(
+    r"resolv\.conf|hosts|machine-id|extensions\.yaml|localtime|os-release|xattr\.conf"
+    r"|(apparmor(\.d)?|ca-certificates|cni|cri|iscsi|kubernetes|lvm|nvme|pki|selinux|ssl)(/.*)?"
+)
 
-def check_registry_mirror(values: Values, problems: Problems) -> None:
+_NAME_LENGTH = 63
+_OPTIONS = ("ro", "rw", "noexec", "nosuid", "nodev", "noatime", "rbind", "rshared")
+_NETWORKS = ("addresses", "connectivity", "hostname", "etcfiles")
+_MOUNTS = ("userVolume", "tmpfs", "hostPath")
+# The part before the first slash is a registry only if it looks like a host.
+_REGISTRY = r"(?:[^/]*[.:][^/]*|localhost)/"
+_IMAGE = re.compile(
+    rf"(?P<registry>{_REGISTRY}|(?!{_REGISTRY}))[a-z0-9_./-]{{2,255}}"
+    r"(?::[A-Za-z0-9_.-]{1,128})?(?P<digest>@sha256:[0-9a-f]{64})?"
+)
+
+
+def _check_registry_mirror(values: Values, problems: Problems) -> None:
     """Check a RegistryMirrorConfig."""
     require_name(values, problems)
     for index, endpoint in enumerate(values.get("endpoints", ())):
@@ -40,14 +56,14 @@ def check_registry_mirror(values: Values, problems: Problems) -> None:
             problems.error(f"endpoints[{index}].url", "must be an http or https URL")
 
 
-def check_registry_auth(values: Values, problems: Problems) -> None:
+def _check_registry_auth(values: Values, problems: Problems) -> None:
     """Check a RegistryAuthConfig."""
     require_name(values, problems)
     if sum(bool(values.get(key)) for key in ("username", "identityToken", "auth")) > 1:
         problems.error("", "use only one of username with password, auth, identityToken", "auth")
 
 
-def check_registry_tls(values: Values, problems: Problems) -> None:
+def _check_registry_tls(values: Values, problems: Problems) -> None:
     """Check a RegistryTLSConfig."""
     require_name(values, problems)
     if values.get("ca") and (problem := certificate_problem(values["ca"])):
@@ -62,7 +78,7 @@ def check_registry_tls(values: Values, problems: Problems) -> None:
             problems.error("clientIdentity.key", problem)
 
 
-def check_extension_service(values: Values, problems: Problems) -> None:
+def _check_extension_service(values: Values, problems: Problems) -> None:
     """Check an ExtensionServiceConfig."""
     files = values.get("configFiles", [])
     require_name(values, problems)
@@ -74,20 +90,20 @@ def check_extension_service(values: Values, problems: Problems) -> None:
                 problems.error(f"configFiles[{index}].{key}", "is missing")
 
 
-def check_environment(values: Values, problems: Problems) -> None:
+def _check_environment(values: Values, problems: Problems) -> None:
     """Check an EnvironmentConfig."""
     for name in values.get("variables", {}):
         if not re.fullmatch("[A-Za-z_][A-Za-z0-9_]*", name):
             problems.error("", "is not a valid environment variable name", "variables", name, value=name)
 
 
-def check_event_sink(values: Values, problems: Problems) -> None:
+def _check_event_sink(values: Values, problems: Problems) -> None:
     """Check an EventSinkConfig."""
     if not has_port(values.get("endpoint", "")):
         problems.error("endpoint", "must have the form host:port")
 
 
-def check_kmsg_log(values: Values, problems: Problems) -> None:
+def _check_kmsg_log(values: Values, problems: Problems) -> None:
     """Check a KmsgLogConfig."""
     require_name(values, problems)
     if not values.get("url"):
@@ -98,7 +114,7 @@ def check_kmsg_log(values: Values, problems: Problems) -> None:
         problems.error("url", "must be tcp or udp, with a port and without a path")
 
 
-def check_oom(values: Values, problems: Problems) -> None:
+def _check_oom(values: Values, problems: Problems) -> None:
     """Check an OOMConfig."""
     for key, context in (("triggerExpression", OOM_TRIGGER), ("cgroupRankingExpression", OOM_RANKING)):
         if values.get(key) and (problem := expression_problem(values[key], context, problems.release)):
@@ -106,14 +122,14 @@ def check_oom(values: Values, problems: Problems) -> None:
     check_not_negative(values, problems, "sampleInterval")
 
 
-def check_watchdog(values: Values, problems: Problems) -> None:
+def _check_watchdog(values: Values, problems: Problems) -> None:
     """Check a WatchdogTimerConfig."""
     if not values.get("device"):
         problems.error("device", "is missing")
     check_at_least(values, problems, "timeout", _WATCHDOG_MINIMUM)
 
 
-def check_siderolink(values: Values, problems: Problems) -> None:
+def _check_siderolink(values: Values, problems: Problems) -> None:
     """Check a SideroLinkConfig."""
     if not values.get("apiUrl"):
         problems.error("apiUrl", "is missing")
@@ -123,7 +139,7 @@ def check_siderolink(values: Values, problems: Problems) -> None:
         problems.error("apiUrl", "must be https or grpc and have no path")
 
 
-def check_image_verification(values: Values, problems: Problems) -> None:
+def _check_image_verification(values: Values, problems: Problems) -> None:
     """Check an ImageVerificationConfig."""
     for index, rule in enumerate(values.get("rules", ())):
         _check_image_rule(rule, problems.nested(f"rules[{index}]"))
@@ -169,13 +185,7 @@ def _matches_nothing(pattern: str) -> bool:
     return not re.search("[.:]", registry) and registry.lower() != "localhost"
 
 
-_MANAGED_FILES = re.compile(
-    r"resolv\.conf|hosts|machine-id|extensions\.yaml|localtime|os-release|xattr\.conf"
-    r"|(apparmor(\.d)?|ca-certificates|cni|cri|iscsi|kubernetes|lvm|nvme|pki|selinux|ssl)(/.*)?"
-)
-
-
-def check_etc_file(values: Values, problems: Problems) -> None:
+def _check_etc_file(values: Values, problems: Problems) -> None:
     """Check an EtcFileConfig."""
     name = values.get("name", "")
     if not name or name.startswith((".", "/")) or normpath(name).startswith("../") or normpath(name) == "..":
@@ -184,13 +194,13 @@ def check_etc_file(values: Values, problems: Problems) -> None:
         problems.error("name", f"{name} is reserved by Talos")
 
 
-def check_kernel_parameters(values: Values, problems: Problems) -> None:
+def _check_kernel_parameters(values: Values, problems: Problems) -> None:
     """Check a SysctlConfig or a SysfsConfig."""
     if "" in values.get("params", {}):
         problems.error("params:", "a key is empty")
 
 
-def check_unattended_install(values: Values, problems: Problems) -> None:
+def _check_unattended_install(values: Values, problems: Problems) -> None:
     """Check an UnattendedInstallConfig."""
     if not get(values, "installer", "image"):
         problems.warn("installer.image", "is missing; only Image Factory boot images can install without it")
@@ -198,19 +208,7 @@ def check_unattended_install(values: Values, problems: Problems) -> None:
     check_match(match, "provisioning.diskSelector.match", DISK, problems)
 
 
-_NAME_LENGTH = 63
-_OPTIONS = ("ro", "rw", "noexec", "nosuid", "nodev", "noatime", "rbind", "rshared")
-_NETWORKS = ("addresses", "connectivity", "hostname", "etcfiles")
-_MOUNTS = ("userVolume", "tmpfs", "hostPath")
-# The part before the first slash is a registry only if it looks like a host.
-_REGISTRY = r"(?:[^/]*[.:][^/]*|localhost)/"
-_IMAGE = re.compile(
-    rf"(?P<registry>{_REGISTRY}|(?!{_REGISTRY}))[a-z0-9_./-]{{2,255}}"
-    r"(?::[A-Za-z0-9_.-]{1,128})?(?P<digest>@sha256:[0-9a-f]{64})?"
-)
-
-
-def check_container(values: Values, problems: Problems) -> None:
+def _check_container(values: Values, problems: Problems) -> None:
     """Check a ContainerConfig."""
     name = values.get("name", "")
     if not re.fullmatch(f"[a-z0-9-]{{1,{_NAME_LENGTH}}}", name):
@@ -309,7 +307,7 @@ def _check_dependencies(spec: Values, name: str, problems: Problems) -> None:
             problems.error("containers:", "must name another container", value=other)
 
 
-def check_cri_customization(values: Values, problems: Problems) -> None:
+def _check_cri_customization(values: Values, problems: Problems) -> None:
     """Check a CRICustomizationConfig."""
     name = values.get("name", "")
     if problem := label_key_problem(name):
@@ -318,29 +316,29 @@ def check_cri_customization(values: Values, problems: Problems) -> None:
         problems.error("name", "is reserved by Talos", value=name)
 
 
-def check_base_runtime_spec(values: Values, problems: Problems) -> None:
+def _check_base_runtime_spec(values: Values, problems: Problems) -> None:
     """Check a CRIBaseRuntimeSpecConfig."""
     check_runtime_spec(values.get("overrides"), problems.nested("overrides"))
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "RegistryMirrorConfig": check_registry_mirror,
-    "RegistryAuthConfig": check_registry_auth,
-    "RegistryTLSConfig": check_registry_tls,
-    "ExtensionServiceConfig": check_extension_service,
-    "EnvironmentConfig": check_environment,
-    "EventSinkConfig": check_event_sink,
-    "KmsgLogConfig": check_kmsg_log,
-    "OOMConfig": check_oom,
-    "WatchdogTimerConfig": check_watchdog,
-    "SideroLinkConfig": check_siderolink,
-    "ImageVerificationConfig": check_image_verification,
-    "EtcFileConfig": check_etc_file,
+    "RegistryMirrorConfig": _check_registry_mirror,
+    "RegistryAuthConfig": _check_registry_auth,
+    "RegistryTLSConfig": _check_registry_tls,
+    "ExtensionServiceConfig": _check_extension_service,
+    "EnvironmentConfig": _check_environment,
+    "EventSinkConfig": _check_event_sink,
+    "KmsgLogConfig": _check_kmsg_log,
+    "OOMConfig": _check_oom,
+    "WatchdogTimerConfig": _check_watchdog,
+    "SideroLinkConfig": _check_siderolink,
+    "ImageVerificationConfig": _check_image_verification,
+    "EtcFileConfig": _check_etc_file,
     "KernelModuleConfig": require_fields("name"),
-    "SysctlConfig": check_kernel_parameters,
-    "SysfsConfig": check_kernel_parameters,
-    "UnattendedInstallConfig": check_unattended_install,
-    "ContainerConfig": check_container,
-    "CRICustomizationConfig": check_cri_customization,
-    "CRIBaseRuntimeSpecConfig": check_base_runtime_spec,
+    "SysctlConfig": _check_kernel_parameters,
+    "SysfsConfig": _check_kernel_parameters,
+    "UnattendedInstallConfig": _check_unattended_install,
+    "ContainerConfig": _check_container,
+    "CRICustomizationConfig": _check_cri_customization,
+    "CRIBaseRuntimeSpecConfig": _check_base_runtime_spec,
 }

@@ -18,6 +18,11 @@ _MOVABLE_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
 _FILESYSTEMS = ("none", "xfs", "ext4", "btrfs")
 _SCRUB_MINIMUM = 10
 
+_LVM_NAME_LENGTH = 63
+_ARRAY_NAME_LENGTH = 32
+# For each field, the logical volume types that support it and its minimum value.
+_RAID_FIELDS = {"mirrors": (("raid1", "raid10"), 1), "stripes": (("raid0", "raid10"), 2)}
+
 
 def _check_name(values: Values, problems: Problems, limited: bool = True) -> None:
     name = values.get("name", "")
@@ -82,22 +87,22 @@ def _check_filesystem(values: Values, problems: Problems) -> None:
                 problems.error(f"filesystem.{key}", "is valid only for xfs")
 
 
-def check_trim(values: Values, problems: Problems) -> None:
+def _check_trim(values: Values, problems: Problems) -> None:
     """Check a FilesystemTrimConfig, or the trim section of a volume."""
     check_not_negative(values, problems, "interval")
 
 
-def check_scrub(values: Values, problems: Problems) -> None:
+def _check_scrub(values: Values, problems: Problems) -> None:
     """Check a FilesystemScrubConfig, or the scrub section of a volume."""
     check_at_least(values, problems, "interval", _SCRUB_MINIMUM)
 
 
 def _check_trim_and_scrub(values: Values, problems: Problems) -> None:
-    check_trim(values.get("trim") or {}, problems.nested("trim"))
-    check_scrub(values.get("scrub") or {}, problems.nested("scrub"))
+    _check_trim(values.get("trim") or {}, problems.nested("trim"))
+    _check_scrub(values.get("scrub") or {}, problems.nested("scrub"))
 
 
-def check_user_volume(values: Values, problems: Problems) -> None:
+def _check_user_volume(values: Values, problems: Problems) -> None:
     """Check a UserVolumeConfig."""
     _check_name(values, problems)
     kind = values.get("volumeType", "partition")
@@ -125,14 +130,14 @@ def _check_directory(values: Values, problems: Problems) -> None:
             problems.error(part, "does not apply to a directory")
 
 
-def check_raw_volume(values: Values, problems: Problems) -> None:
+def _check_raw_volume(values: Values, problems: Problems) -> None:
     """Check a RawVolumeConfig or a SwapVolumeConfig."""
     _check_name(values, problems)
     _check_provisioning(values, problems)
     _check_encryption(values, problems)
 
 
-def check_system_volume(values: Values, problems: Problems) -> None:
+def _check_system_volume(values: Values, problems: Problems) -> None:
     """Check a VolumeConfig."""
     name = values.get("name", "")
     valid = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if has_movable_volumes(problems.release) else ())
@@ -156,7 +161,7 @@ def check_system_volume(values: Values, problems: Problems) -> None:
     _check_trim_and_scrub(values, problems)
 
 
-def check_existing_volume(values: Values, problems: Problems) -> None:
+def _check_existing_volume(values: Values, problems: Problems) -> None:
     """Check an ExistingVolumeConfig."""
     _check_name(values, problems, limited=False)
     match = get(values, "discovery", "volumeSelector", "match")
@@ -164,7 +169,7 @@ def check_existing_volume(values: Values, problems: Problems) -> None:
     _check_trim_and_scrub(values, problems)
 
 
-def check_external_volume(values: Values, problems: Problems) -> None:
+def _check_external_volume(values: Values, problems: Problems) -> None:
     """Check an ExternalVolumeConfig."""
     _check_name(values, problems)
     kind = values.get("filesystemType", "none")
@@ -174,16 +179,10 @@ def check_external_volume(values: Values, problems: Problems) -> None:
         problems.error("mount.virtiofs.tag", "is missing")
 
 
-def check_zswap(values: Values, problems: Problems) -> None:
+def _check_zswap(values: Values, problems: Problems) -> None:
     """Check a ZswapConfig."""
     if not 0 <= values.get("maxPoolPercent", 0) <= 100:
         problems.error("maxPoolPercent", "must be from 0 to 100")
-
-
-_LVM_NAME_LENGTH = 63
-_ARRAY_NAME_LENGTH = 32
-# For each field, the logical volume types that support it and its minimum value.
-_RAID_FIELDS = {"mirrors": (("raid1", "raid10"), 1), "stripes": (("raid0", "raid10"), 2)}
 
 
 def _check_lvm_name(values: Values, max_length: int, problems: Problems) -> None:
@@ -196,19 +195,19 @@ def _check_members(values: Values, problems: Problems) -> None:
     check_match(match, "provisioning.volumeSelector.match", MEMBER, problems)
 
 
-def check_volume_group(values: Values, problems: Problems) -> None:
+def _check_volume_group(values: Values, problems: Problems) -> None:
     """Check an LVMVolumeGroupConfig."""
     _check_lvm_name(values, _LVM_NAME_LENGTH, problems)
     _check_members(values, problems)
 
 
-def check_raid_array(values: Values, problems: Problems) -> None:
+def _check_raid_array(values: Values, problems: Problems) -> None:
     """Check a RAIDArrayConfig."""
     _check_lvm_name(values, _ARRAY_NAME_LENGTH, problems)
     _check_members(values, problems)
 
 
-def check_logical_volume(values: Values, problems: Problems) -> None:
+def _check_logical_volume(values: Values, problems: Problems) -> None:
     """Check an LVMLogicalVolumeConfig."""
     _check_lvm_name(values, _LVM_NAME_LENGTH, problems)
     kind = values.get("type", "linear")
@@ -229,16 +228,16 @@ def check_logical_volume(values: Values, problems: Problems) -> None:
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "VolumeConfig": check_system_volume,
-    "UserVolumeConfig": check_user_volume,
-    "RawVolumeConfig": check_raw_volume,
-    "SwapVolumeConfig": check_raw_volume,
-    "ExistingVolumeConfig": check_existing_volume,
-    "ExternalVolumeConfig": check_external_volume,
-    "ZswapConfig": check_zswap,
-    "FilesystemTrimConfig": check_trim,
-    "FilesystemScrubConfig": check_scrub,
-    "LVMVolumeGroupConfig": check_volume_group,
-    "LVMLogicalVolumeConfig": check_logical_volume,
-    "RAIDArrayConfig": check_raid_array,
+    "VolumeConfig": _check_system_volume,
+    "UserVolumeConfig": _check_user_volume,
+    "RawVolumeConfig": _check_raw_volume,
+    "SwapVolumeConfig": _check_raw_volume,
+    "ExistingVolumeConfig": _check_existing_volume,
+    "ExternalVolumeConfig": _check_external_volume,
+    "ZswapConfig": _check_zswap,
+    "FilesystemTrimConfig": _check_trim,
+    "FilesystemScrubConfig": _check_scrub,
+    "LVMVolumeGroupConfig": _check_volume_group,
+    "LVMLogicalVolumeConfig": _check_logical_volume,
+    "RAIDArrayConfig": _check_raid_array,
 }

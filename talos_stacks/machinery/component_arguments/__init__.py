@@ -15,8 +15,33 @@ from typing import Any
 from talos_stacks.machinery.releases.versions import Contract, Version, read_contract, read_version
 
 FLAG, GATE, PLUGIN = "flag", "feature gate", "admission plugin"
-STANDALONE = ("etcd", "flannel")
+_STANDALONE = ("etcd", "flannel")
 """The components that are not part of Kubernetes. They parse flags with Go's own package."""
+
+_GATE_GROUPS = ("AllAlpha", "AllBeta")
+_GATE_PREFIX = "kube:"
+_PREFIXED = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+"""The components that accept a prefix before a gate's name."""
+_EMULATION = ("emulated-version", "min-compatibility-version")
+"""Flags that change which gates are locked."""
+_PLUGIN_FLAGS = ("enable-admission-plugins", "disable-admission-plugins")
+_BOOLEANS = {
+    **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), "true"),
+    **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), "false"),
+}
+"""The spellings of Go's strconv.ParseBool."""
+
+_FIRST_TABLE = Contract(1, 29)
+# The generated tables start with 1.29. Source: pkg/features/kube_features.go of k8s.io/kubernetes and k8s.io/apiserver.
+_GATES_BEFORE_TABLES = """
+    CSIMigrationvSphere CronJobTimeZone DownwardAPIHugePages GRPCContainerProbe JobMutableNodeSchedulingDirectives
+    JobTrackingWithFinalizers LegacyServiceAccountTokenNoAutoGeneration MultiCIDRRangeAllocator OpenAPIV3
+    ProbeTerminationGracePeriod RetroactiveDefaultStorageClass SeccompDefault TopologyManager"""
+_RESOURCES: Mapping[int, tuple[str, ...]] = {
+    29: ("networking.k8s.io/v1alpha1/clustercidrs",),
+    32: ("resource.k8s.io/v1alpha3/podschedulingcontexts",),
+    37: ("scheduling.k8s.io/v1alpha2/podgroups", "scheduling.k8s.io/v1alpha2/workloads"),
+}
 
 
 @dataclass(frozen=True)
@@ -57,7 +82,7 @@ class Table:
 @cache
 def table_of(component: str, kind: str) -> Table:
     """Return a component's table of flags, feature gates or admission plugins."""
-    project = _load(component if component in STANDALONE else "kubernetes")
+    project = _load(component if component in _STANDALONE else "kubernetes")
     releases = {release.contract: release for release in map(read_version, project["releases"]) if release}
     return Table(releases, project.get(component if kind == FLAG else kind, {}))
 
@@ -66,20 +91,6 @@ def table_of(component: str, kind: str) -> Table:
 def _load(project: str) -> Mapping[str, Any]:
     tables: Mapping[str, Any] = json.loads(get_data(__package__, f"{project}.json") or b"")
     return tables
-
-
-_GATE_GROUPS = ("AllAlpha", "AllBeta")
-_GATE_PREFIX = "kube:"
-_PREFIXED = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-"""The components that accept a prefix before a gate's name."""
-_EMULATION = ("emulated-version", "min-compatibility-version")
-"""Flags that change which gates are locked."""
-_PLUGIN_FLAGS = ("enable-admission-plugins", "disable-admission-plugins")
-_BOOLEANS = {
-    **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), "true"),
-    **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), "false"),
-}
-"""The spellings of Go's strconv.ParseBool."""
 
 
 @dataclass(frozen=True)
@@ -123,7 +134,7 @@ def settings_of(component: str, extra_args: Mapping[str, Any], config: Any = Non
 
 def _flag_name(component: str, flag: object) -> str:
     name = str(flag).partition("=")[0]
-    return name if component in STANDALONE else name.replace("_", "-")
+    return name if component in _STANDALONE else name.replace("_", "-")
 
 
 def _items(value: object) -> list[str]:
@@ -135,19 +146,6 @@ def _items(value: object) -> list[str]:
 def _gate(component: str, name: str, flag: str, value: str, is_emulated: bool) -> Iterator[Setting]:
     if name not in _GATE_GROUPS:
         yield Setting(component, GATE, name, flag, _BOOLEANS.get(value, ""), is_emulated)
-
-
-_FIRST_TABLE = Contract(1, 29)
-# The generated tables start with 1.29. Source: pkg/features/kube_features.go of k8s.io/kubernetes and k8s.io/apiserver.
-_GATES_BEFORE_TABLES = """
-    CSIMigrationvSphere CronJobTimeZone DownwardAPIHugePages GRPCContainerProbe JobMutableNodeSchedulingDirectives
-    JobTrackingWithFinalizers LegacyServiceAccountTokenNoAutoGeneration MultiCIDRRangeAllocator OpenAPIV3
-    ProbeTerminationGracePeriod RetroactiveDefaultStorageClass SeccompDefault TopologyManager"""
-_RESOURCES: Mapping[int, tuple[str, ...]] = {
-    29: ("networking.k8s.io/v1alpha1/clustercidrs",),
-    32: ("resource.k8s.io/v1alpha3/podschedulingcontexts",),
-    37: ("scheduling.k8s.io/v1alpha2/podgroups", "scheduling.k8s.io/v1alpha2/workloads"),
-}
 
 
 def removed_in(component: str, kind: str, name: str, target: Contract) -> Contract | None:

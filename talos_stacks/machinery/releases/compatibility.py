@@ -6,6 +6,9 @@ from enum import StrEnum
 
 from talos_stacks.machinery.releases.versions import Contract, Version, parse_tag
 
+RELEASE_INTERVAL = timedelta(days=150)
+"""Longer than the time between any two minor versions in ``RELEASE_DATES``."""
+
 
 @dataclass(frozen=True)
 class Defect:
@@ -216,10 +219,6 @@ def kubeadm_etcd_error(talos: Version, kubernetes: Version) -> tuple[str, str] |
     compatible = [contract for contract, etcd in ETCD.items() if not etcd_join_error(running, etcd)]
     message = f"has etcd {joining}, which {reason} (kubeadm's default for Kubernetes {kubernetes})"
     return message, f"use Talos {compatible[-1]} for the migration, or waive this check if another etcd version runs"
-
-
-RELEASE_INTERVAL = timedelta(days=150)
-"""Longer than the time between any two minor versions in ``RELEASE_DATES``."""
 
 
 class CommunitySupport(StrEnum):

@@ -23,6 +23,20 @@ _FOREIGN_TEXT = {
 }
 """Lines that merging or pasting leaves in a file. The parser often fails only further down, and for another reason."""
 
+_ALIAS = "alias"
+_SLASH = re.compile(r"(?<!\\)(?:\\\\)*\\/")
+_FLOW_WORD = r"(?:[^\s\0:,?\[\]{}]|[:?](?![\s\0]))+"
+_FLOW_SCALAR = re.compile(rf"{_FLOW_WORD}(?:[ \t]+(?!#){_FLOW_WORD})*")
+# Detects a directive or an anchor. Neither starts directly after a letter or digit, and CEL's `&&` is not an anchor.
+_ANCHOR_OR_DIRECTIVE = re.compile(r"(?<!\w)(?:&[^\s&]|%)")
+# Detects what only libyaml accepts: a comma directly after a tag, or `\/` in quotes.
+_LIBYAML_ONLY = re.compile(r"!\S*,|\\/")
+# Without aliases, each level of nesting takes at least one of these characters.
+_NESTING_INDICATORS = "[{-:?"
+# libyaml's errors for input that Talos's parser may accept.
+_RETRIED_ERRORS = ("found unexpected ':'", "did not find expected node content")
+_Parser: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+
 
 def find_foreign_text(text: str) -> ConfigProblem | None:
     """Return a line that merging or pasting has left in a text that cannot be parsed. The problem quotes nothing."""
@@ -55,21 +69,6 @@ def describe_lookalike(text: str, line: int) -> str:
                 return f" (line {number} is indented with a tab; use spaces)"
             return f" (line {number} has {_describe(match[2])}; retype the spaces on that line)"
     return ""
-
-
-_ALIAS = "alias"
-_SLASH = re.compile(r"(?<!\\)(?:\\\\)*\\/")
-_FLOW_WORD = r"(?:[^\s\0:,?\[\]{}]|[:?](?![\s\0]))+"
-_FLOW_SCALAR = re.compile(rf"{_FLOW_WORD}(?:[ \t]+(?!#){_FLOW_WORD})*")
-# Detects a directive or an anchor. Neither starts directly after a letter or digit, and CEL's `&&` is not an anchor.
-_ANCHOR_OR_DIRECTIVE = re.compile(r"(?<!\w)(?:&[^\s&]|%)")
-# Detects what only libyaml accepts: a comma directly after a tag, or `\/` in quotes.
-_LIBYAML_ONLY = re.compile(r"!\S*,|\\/")
-# Without aliases, each level of nesting takes at least one of these characters.
-_NESTING_INDICATORS = "[{-:?"
-# libyaml's errors for input that Talos's parser may accept.
-_RETRIED_ERRORS = ("found unexpected ':'", "did not find expected node content")
-_Parser: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class _DeferredResolver:

@@ -16,6 +16,22 @@ from talos_stacks.machinery.yaml.spans import Comments, Span, line_end, line_sta
 WIDTH = 116
 _NOT_IN_BRACKETS = re.compile(r"[,\[\]{}\n#]|^[?:]|:$")
 
+__all__ = [
+    "Comments",
+    "Excerpt",
+    "comments_of",
+    "dump_commented",
+    "excerpt_of",
+    "expand_aliases",
+    "remove_value",
+    "set_value",
+]
+
+_FLOW_WIDTH = 80
+_FLOW_UNSAFE = re.compile(r"[,\[\]{}\n]|^[?:]|:$")
+
+_REMOVED = object()
+
 
 @dataclass(frozen=True)
 class Annotated:
@@ -102,21 +118,6 @@ def _in_brackets(values: Inline | list[Any]) -> str:
     if any(map(_NOT_IN_BRACKETS.search, texts)):
         return ""
     return f"{{ {', '.join(texts)} }}" if isinstance(values, Inline) else f"[{', '.join(texts)}]"
-
-
-__all__ = [
-    "Comments",
-    "Excerpt",
-    "comments_of",
-    "dump_commented",
-    "excerpt_of",
-    "expand_aliases",
-    "remove_value",
-    "set_value",
-]
-
-_FLOW_WIDTH = 80
-_FLOW_UNSAFE = re.compile(r"[,\[\]{}\n]|^[?:]|:$")
 
 
 def set_value(text: str, path: Path, value: Any, *, document: int = 0) -> str:
@@ -239,9 +240,6 @@ def _lines(text: str, lines: Iterator[str] | list[str]) -> str:
     """Join lines with the line ending that a text uses."""
     ending = "\r\n" if "\r\n" in text else "\n"
     return "".join(line + ending for line in lines)
-
-
-_REMOVED = object()
 
 
 def propose_texts(text: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:

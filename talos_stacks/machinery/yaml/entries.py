@@ -13,6 +13,11 @@ from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode, Sequ
 _TAB = "the line is indented with a tab, but YAML allows only spaces"
 _MISALIGNED = "the indentation does not match the lines above"
 
+PATCH = "$patch"
+"""The key of a patch directive, as in ``$patch: delete``."""
+_PADDED_NUMBER = re.compile(r"([-+]?)0+([0-9]+)")
+_FILE_MODE = re.compile(r"(mode|permissions?|umask)$", re.IGNORECASE)
+
 
 def indentation_error(text: str, line: int | None) -> str | None:
     """Describe the indentation error on a line (starting at 1), or return None if the indentation is fine."""
@@ -59,12 +64,6 @@ def _indent(row: str) -> int:
 
 def _has_content(row: str) -> bool:
     return bool(row.strip()) and not row.lstrip().startswith("#")
-
-
-PATCH = "$patch"
-"""The key of a patch directive, as in ``$patch: delete``."""
-_PADDED_NUMBER = re.compile(r"([-+]?)0+([0-9]+)")
-_FILE_MODE = re.compile(r"(mode|permissions?|umask)$", re.IGNORECASE)
 
 
 @dataclass(frozen=True)

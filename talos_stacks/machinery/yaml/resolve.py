@@ -19,6 +19,21 @@ MAX_DEPTH = DEPTH
 MAX_NODES = 100_000
 _ENTRY_TOKENS = (yaml.ValueToken, yaml.BlockEntryToken, yaml.FlowEntryToken, yaml.DocumentStartToken)
 
+PLAIN = "plain"
+STRING = "tag:yaml.org,2002:str"
+_STANDARD = "tag:yaml.org,2002:"
+_NULL = frozenset(("", "~", "null", "Null", "NULL"))
+_KEYWORDS: dict[str, tuple[str, Any]] = {
+    **dict.fromkeys(_NULL, ("null", None)),
+    **dict.fromkeys(("true", "True", "TRUE"), ("bool", True)),
+    **dict.fromkeys(("false", "False", "FALSE"), ("bool", False)),
+    **dict.fromkeys((".nan", ".NaN", ".NAN"), ("float", float("nan"))),
+    **{sign + word: ("float", float(sign + "inf")) for sign in ("", "+", "-") for word in (".inf", ".Inf", ".INF")},
+    **dict.fromkeys(("-0", "-0.0"), ("float", -0.0)),
+}
+_INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|0|[1-9][0-9]*)")
+_FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
+
 
 def line(node: Node) -> int:
     """Return the line of a node, starting at 1."""
@@ -76,22 +91,6 @@ def check_size(node: Node, sizes: dict[int, int]) -> int:
         raise node_error(node, "the document is too large after expanding its aliases")
     sizes[id(node.value)] = size
     return size
-
-
-PLAIN = "plain"
-STRING = "tag:yaml.org,2002:str"
-_STANDARD = "tag:yaml.org,2002:"
-_NULL = frozenset(("", "~", "null", "Null", "NULL"))
-_KEYWORDS: dict[str, tuple[str, Any]] = {
-    **dict.fromkeys(_NULL, ("null", None)),
-    **dict.fromkeys(("true", "True", "TRUE"), ("bool", True)),
-    **dict.fromkeys(("false", "False", "FALSE"), ("bool", False)),
-    **dict.fromkeys((".nan", ".NaN", ".NAN"), ("float", float("nan"))),
-    **{sign + word: ("float", float(sign + "inf")) for sign in ("", "+", "-") for word in (".inf", ".Inf", ".INF")},
-    **dict.fromkeys(("-0", "-0.0"), ("float", -0.0)),
-}
-_INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|0|[1-9][0-9]*)")
-_FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
 
 
 def is_null(node: ScalarNode) -> bool:

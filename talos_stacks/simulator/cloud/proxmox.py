@@ -26,6 +26,9 @@ from talos_stacks.simulator.stackfile import StackFile, read
 
 _GIB = 1024**3
 
+_HA_INTERVAL = 10.0  # simulated seconds
+_MIN_HA_INTERVAL = 0.5  # real seconds, so that a fast lab does not spend its time on reading the state file
+
 
 def datastores(host: str) -> list[dict[str, Any]]:
     """Return the status of the datastores on a host. One that is restricted to other hosts is not enabled."""
@@ -36,7 +39,7 @@ def datastores(host: str) -> list[dict[str, Any]]:
     return found
 
 
-def configuration(name: str) -> dict[str, Any]:
+def _configuration(name: str) -> dict[str, Any]:
     """Return a datastore's entry in storage.cfg."""
     if site.lacks_privilege("Datastore.Allocate"):
         raise missing_permission(f"/storage/{name}, Datastore.Allocate")
@@ -74,10 +77,6 @@ def content(state: State, host: str, datastore: str, query: Mapping[str, str]) -
 def _summary(name: str, store: site.Datastore) -> dict[str, Any]:
     kinds = ",".join(sorted(store.content))
     return {"storage": name, "type": site.datastore_type(name), "content": kinds, "shared": int(store.shared)}
-
-
-_HA_INTERVAL = 10.0  # simulated seconds
-_MIN_HA_INTERVAL = 0.5  # real seconds, so that a fast lab does not spend its time on reading the state file
 
 
 class Api:
@@ -160,7 +159,7 @@ class Api:
         if route == "GET /access/permissions":
             return proxmox_vms.permissions(query["path"])
         if match := re.fullmatch("GET /storage/([^/]+)", route):
-            return configuration(match[1])
+            return _configuration(match[1])
         raise ApiError(f"{route} is not simulated", HTTPStatus.NOT_IMPLEMENTED)
 
 

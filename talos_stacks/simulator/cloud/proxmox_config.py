@@ -21,10 +21,16 @@ _TEXT_OPTIONS = ("aio", "cache", "discard", "serial", "wwn")
 _FLAGS = ("backup", "iothread", "replicate", "ssd")
 _GIB_PER_TIB = 1024
 
+Work = Callable[[], None]
+Parameters = Mapping[str, str]
+
+_OTHER_PARAMETERS = frozenset({"delete", "description", "digest", "name", "onboot", "revert", "tags"})
+_GIB_PER_UNIT = {"G": 1, "T": 1024}
+
 
 def current(vm: Mapping[str, Any]) -> dict[str, Any]:
     """Return the configuration that is in effect."""
-    return {**_options(vm), "digest": digest(vm)}
+    return {**_options(vm), "digest": _digest(vm)}
 
 
 def merged(vm: Mapping[str, Any]) -> dict[str, Any]:
@@ -40,7 +46,7 @@ def entries(vm: Mapping[str, Any]) -> list[dict[str, Any]]:
     return list(found.values())
 
 
-def digest(vm: Mapping[str, Any]) -> str:
+def _digest(vm: Mapping[str, Any]) -> str:
     """Return the checksum of the configuration file, which also holds the pending values."""
     text = json.dumps([_options(vm), _pending(vm)], sort_keys=True)
     return hashlib.sha1(text.encode(), usedforsecurity=False).hexdigest()
@@ -51,11 +57,11 @@ def snapshots(vm: Mapping[str, Any], *, is_running: bool) -> list[dict[str, Any]
     found: list[dict[str, Any]] = []
     for name in (*vm.get("snapshots", ()), "current"):
         found.append({"name": name, **({"parent": found[-1]["name"]} if found else {})})
-    found[-1] |= {"description": "You are here!", "digest": digest(vm), "running": int(is_running)}
+    found[-1] |= {"description": "You are here!", "digest": _digest(vm), "running": int(is_running)}
     return found
 
 
-def describe_disk(disk: Mapping[str, Any]) -> str:
+def _describe_disk(disk: Mapping[str, Any]) -> str:
     """Return a disk's entry. Its options are sorted by name."""
     options = {name: disk[name] for name in _TEXT_OPTIONS if disk.get(name)}
     options |= {name: int(disk[name]) for name in _FLAGS if disk.get(name) is not None}
@@ -101,7 +107,7 @@ def _options(vm: Mapping[str, Any]) -> dict[str, Any]:
     if drive := has.get("initialization"):
         config[drive.get("interface", "ide2")] += ",media=cdrom"
     for disk in has["disks"]:
-        config[disk["interface"]] = describe_disk(disk)
+        config[disk["interface"]] = _describe_disk(disk)
     for device in has.get("hostpcis") or ():
         config[device["device"]] = device.get("id") or f"mapping={device.get('mapping')}"
     if tpm := has.get("tpmState"):
@@ -116,13 +122,6 @@ def _options(vm: Mapping[str, Any]) -> dict[str, Any]:
         "tags": ";".join(has.get("tags") or ()),
     }
     return config | {key: value for key, value in optional.items() if value}
-
-
-Work = Callable[[], None]
-Parameters = Mapping[str, str]
-
-_OTHER_PARAMETERS = frozenset({"delete", "description", "digest", "name", "onboot", "revert", "tags"})
-_GIB_PER_UNIT = {"G": 1, "T": 1024}
 
 
 def configure(state: State, vm: Entry, parameters: Parameters) -> Work:
@@ -175,7 +174,7 @@ def resize(vm: Entry, parameters: Parameters) -> Work:
 
 
 def _check_unchanged(vm: Entry, parameters: Parameters) -> None:
-    if "digest" in parameters and parameters["digest"] != digest(vm):
+    if "digest" in parameters and parameters["digest"] != _digest(vm):
         raise ApiError("checksum mismatch (file change by other user?)")
     store.check_unlocked(vm)
 

@@ -30,9 +30,20 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_ADDRESS, StackFile, read
 from talos_stacks.topology.node_ranges import mapping
 
-KINDS = {"ips": "address", "snapshots": "snapshot", "images": "image", "servers": "server", "volumes": "volume"}
+_KINDS = {"ips": "address", "snapshots": "snapshot", "images": "image", "servers": "server", "volumes": "volume"}
 """Maps the API's collection names to the kinds in the inventory."""
 _GIB = 2**30
+
+_GB = 10**9
+_NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
+
+_RULE_FIELDS = {"gateway_id", "protocol", "public_port", "private_ip", "private_port"}
+Firewalls = Callable[[str, str, int], bool]
+"""Returns whether the machine at an address admits a source to a port. The source "" is the operator's workstation."""
+
+_Query = dict[str, list[str]]
+_IN_USE = Response.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
+_PAGE_SIZE = 50
 
 
 def describe(resource_id: str, inventory: Inventory) -> dict[str, Any]:
@@ -89,10 +100,6 @@ def _type_values(value: object) -> Iterator[str]:
         yield from _type_values(child)
 
 
-_GB = 10**9
-NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
-
-
 class Volumes:
     """Changes the inventory, and the machines of the lab with this control socket if it runs."""
 
@@ -116,7 +123,7 @@ class Volumes:
         if server_id := _booted_from(volume_id, inventory):
             return Response.of({"size": inventory[server_id]["root"] * _GB, "status": "in_use"})
         if zoned not in inventory:
-            return NOT_FOUND
+            return _NOT_FOUND
         status = "in_use" if dependents(inventory, zoned) else "available"
         return Response.of({"size": inventory[zoned]["size"] * _GB, "status": status})
 
@@ -124,7 +131,7 @@ class Volumes:
         with self._store.transaction() as state:
             server_id = _booted_from(volume_id, state["things"])
             if server_id is None:
-                return NOT_FOUND
+                return _NOT_FOUND
             server = state["things"][server_id]
             if size < server["root"]:
                 return Response.of({"message": "a volume cannot be made smaller"}, HTTPStatus.BAD_REQUEST)
@@ -135,7 +142,7 @@ class Volumes:
         with self._store.transaction() as state:
             inventory = state["things"]
             if server_id not in inventory or volume_id not in inventory:
-                return NOT_FOUND
+                return _NOT_FOUND
             if dependents(inventory, volume_id):
                 return Response.of({"message": "the volume is already attached"}, HTTPStatus.PRECONDITION_FAILED)
             server = inventory[server_id]
@@ -155,11 +162,6 @@ def _booted_from(volume_id: str, inventory: Inventory) -> str | None:
     return next((key for key in servers if derived_uuid(key, "root") == volume_id), None)
 
 
-_RULE_FIELDS = {"gateway_id", "protocol", "public_port", "private_ip", "private_port"}
-Firewalls = Callable[[str, str, int], bool]
-"""Returns whether the machine at an address admits a source to a port. The source "" is the operator's workstation."""
-
-
 @dataclass(frozen=True)
 class Gateway:
     """A public gateway."""
@@ -169,7 +171,7 @@ class Gateway:
     zone: str
 
 
-def existing_gateways(clusters: Iterable[Mapping[str, Any]]) -> list[Gateway]:
+def _existing_gateways(clusters: Iterable[Mapping[str, Any]]) -> list[Gateway]:
     """Return the gateways of the existing private networks that these topologies name."""
     gateways = []
     for cluster in clusters:
@@ -288,11 +290,6 @@ def _listing(name: str, items: Sequence[Mapping[str, Any]]) -> Response:
     return Response.of({name: items, "total_count": len(items)})
 
 
-_Query = dict[str, list[str]]
-_IN_USE = Response.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
-_PAGE_SIZE = 50
-
-
 class Api:
     """Serves the fake provider's inventory to clients that have the lab's secret key."""
 
@@ -319,11 +316,11 @@ class Api:
                 return await self._gateways.answer(request)
             case _, ["instance", _, _, zone, "products" | "servers" as collection, first, *rest]:
                 return self._answer_instances(request.method, zone, [collection, first, *rest], query)
-            case "GET", [api, _, _, location, collection] if collection in KINDS:
+            case "GET", [api, _, _, location, collection] if collection in _KINDS:
                 return _page(api, collection, self._list(location, collection, query), query)
-            case "DELETE", [_, _, _, location, collection, resource_id] if collection in KINDS:
+            case "DELETE", [_, _, _, location, collection, resource_id] if collection in _KINDS:
                 return self._delete(f"{location}/{resource_id}")
-        return NOT_FOUND
+        return _NOT_FOUND
 
     def _answer_instances(self, method: str, zone: str, path: list[str], query: _Query) -> Response:
         """Handle a request for the Instance types, or for one Instance."""
@@ -334,7 +331,7 @@ class Api:
         server = describe(server_id, inventory) if server_id in inventory else {}
         match method, path[2:], server.get("state"):
             case _, _, None:
-                return NOT_FOUND
+                return _NOT_FOUND
             case "GET" | "PATCH", [], _:  # The only PATCH is an empty one, which tests the permission.
                 return Response.of({"server": server})
             case "GET", ["private_nics"], _:
@@ -356,7 +353,7 @@ class Api:
         matches = (
             describe(resource_id, inventory)
             for resource_id, entry in inventory.items()
-            if entry["kind"] == KINDS[collection]
+            if entry["kind"] == _KINDS[collection]
             and resource_id.startswith(f"{location}/")
             and (not networks or networks & {*entry["uses"]})
             and name in entry["name"]
@@ -380,7 +377,7 @@ class Api:
         with self._store.transaction() as state:
             if dependents(state["things"], resource_id):
                 return _IN_USE
-            return Response(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else NOT_FOUND
+            return Response(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else _NOT_FOUND
 
 
 def _page(api: str, key: str, entries: list[Any] | dict[str, Any], query: _Query) -> Response:
@@ -444,7 +441,7 @@ async def serve(
     context.load_cert_chain(run.folder / "factory.pem")
     clusters = [version.cluster for version in versions]
     firewalls = partial(is_admitted, run, simulation)
-    api = Api(run, Gateways(run, external, simulation.journal, firewalls, existing_gateways(clusters)), clusters)
+    api = Api(run, Gateways(run, external, simulation.journal, firewalls, _existing_gateways(clusters)), clusters)
     await HttpServer(api.answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
     listeners = {(address, version.endpoint_port) for version in versions for address in version.managed_load_balancers}
     for address, port in listeners:

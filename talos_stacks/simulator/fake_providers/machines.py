@@ -28,6 +28,9 @@ _IMAGE = re.compile(
 _ARCHIVES = {"gz": b"\x1f\x8b", "zst": b"\x28\xb5\x2f\xfd", "bz2": b"BZh", "lzo": b"\x89LZO", "xz": b"\xfd7zXZ\x00"}
 _FIRST_BYTES = 40 << 10  # enough for the volume descriptor of an ISO image, 32 KiB in
 
+_DELETION_SECONDS = 20.0
+"""In simulated seconds. This is an estimate."""
+
 
 def fetch(url: str, *, verify: bool = True, timeout: float | None = None) -> tuple[bytes, int]:
     """Return an image's first bytes and its size. Raises ProviderError if the download fails."""
@@ -90,10 +93,6 @@ def _extensions(factory: str, schematic: str) -> list[str] | None:
         return None
     listed = get(document, "customization", "systemExtensions", "officialExtensions", default=[])
     return [str(name) for name in listed] if isinstance(listed, list) else None
-
-
-_DELETION_SECONDS = 20.0
-"""In simulated seconds. This is an estimate."""
 
 
 class SimulatorClient:

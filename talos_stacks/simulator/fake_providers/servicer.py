@@ -44,6 +44,15 @@ from talos_stacks.state import urn_name, urn_type
 
 Context = grpc.aio.ServicerContext[Any, Any]
 
+#: The keys that Pulumi adds to the provider's own.
+_PULUMI_KEYS = frozenset({"version", "pluginDownloadURL", "pluginChecksums", "__internal"})
+
+_ACTUAL = "__actual"
+"""After a failed update, the output with the values that the platform still has. It replaces the platform's API,
+from which a real provider reads them in a refresh and at the end of each update."""
+
+Log = Callable[[str, str], Awaitable[None]]
+
 
 class InitError(ProviderError):
     """A failure after which Pulumi stores the resource's ``outputs``, with the message in ``initErrors``.
@@ -86,11 +95,7 @@ class Call:
         raise AssertionError("abort returned")
 
 
-#: The keys that Pulumi adds to the provider's own.
-_PULUMI_KEYS = frozenset({"version", "pluginDownloadURL", "pluginChecksums", "__internal"})
-
-
-def plain_configuration(declared: Mapping[str, Property], config: Properties) -> Properties:
+def _plain_configuration(declared: Mapping[str, Property], config: Properties) -> Properties:
     """Return ``config`` without Pulumi's own keys and with JSON text parsed. Invalid JSON is left unchanged."""
     plain: Properties = {}
     for name, value in config.items():
@@ -104,44 +109,39 @@ def plain_configuration(declared: Mapping[str, Property], config: Properties) ->
     return plain
 
 
-def diff_response(state: Properties, planned: Properties, replaced: Collection[str]) -> proto.DiffResponse:
+def _diff_response(state: Properties, planned: Properties, replaced: Collection[str]) -> proto.DiffResponse:
     """Build a Diff response. Like the Talos provider, it leaves the detailed diff to Pulumi."""
     names = changed_properties(state, planned)
     kind = proto.DiffResponse.DIFF_SOME if names else proto.DiffResponse.DIFF_NONE
     return proto.DiffResponse(changes=kind, diffs=names, replaces=list(replaced))
 
 
-ACTUAL = "__actual"
-"""After a failed update, the output with the values that the platform still has. It replaces the platform's API,
-from which a real provider reads them in a refresh and at the end of each update."""
-
-
-def with_defaults(resource: Resource, properties: Properties) -> Properties:
+def _with_defaults(resource: Resource, properties: Properties) -> Properties:
     """Return a configuration or a state with the defaults that Terraform applies."""
     result: Properties = terraform.with_scalar_defaults(properties, {**resource.defaults, **resource.plan_defaults})
     return result
 
 
-def configuration(resource: Resource, inputs: Properties) -> Properties:
+def _configuration(resource: Resource, inputs: Properties) -> Properties:
     """Return checked inputs as the provider's code sees them."""
-    return with_defaults(resource, without_nulls(terraform.without_marks(inputs)))
+    return _with_defaults(resource, without_nulls(terraform.without_marks(inputs)))
 
 
-def stored_state(resource: Resource, outputs: Struct) -> Properties:
+def _stored_state(resource: Resource, outputs: Struct) -> Properties:
     """Return the state in a resource's outputs. That of an earlier release of the lab may lack defaults."""
-    return with_defaults(resource, {name: value for name, value in decode(outputs).items() if name[:2] != "__"})
+    return _with_defaults(resource, {name: value for name, value in decode(outputs).items() if name[:2] != "__"})
 
 
-def actual_state(resource: Resource, outputs: Struct) -> Properties:
+def _actual_state(resource: Resource, outputs: Struct) -> Properties:
     """Return the state without the values that a failed update left in it."""
-    return decode(outputs).get(ACTUAL) or stored_state(resource, outputs)
+    return decode(outputs).get(_ACTUAL) or _stored_state(resource, outputs)
 
 
-async def plan_update(
+async def _plan_update(
     resource: Resource, request: proto.DiffRequest | proto.UpdateRequest
 ) -> tuple[Properties, Properties, Properties]:
     """Return the state of an existing resource, its new configuration, and the state after applying that."""
-    state, inputs = stored_state(resource, request.olds), configuration(resource, decode(request.news))
+    state, inputs = _stored_state(resource, request.olds), _configuration(resource, decode(request.news))
     if not resource.uses_plugin_sdk:
         inputs = terraform.with_ignored(inputs, state, request.ignoreChanges)
         return state, inputs, await resource.plan(state, inputs)
@@ -154,7 +154,7 @@ async def plan_update(
     return state, inputs, terraform.with_stored_zeros(planned, state) | filled
 
 
-def refreshed_inputs(resource: Resource, inputs: Properties, before: Properties, now: Properties) -> Properties:
+def _refreshed_inputs(resource: Resource, inputs: Properties, before: Properties, now: Properties) -> Properties:
     """Return the inputs with the drift that a refresh found."""
     if resource.uses_plugin_sdk:
         unhashed = {name: inputs[name] for name in resource.hashed if name in inputs}
@@ -167,7 +167,7 @@ def refreshed_inputs(resource: Resource, inputs: Properties, before: Properties,
     return result
 
 
-def imported_inputs(resource: Resource, state: Properties) -> Properties:
+def _imported_inputs(resource: Resource, state: Properties) -> Properties:
     """Return the inputs of an imported resource."""
     if resource.uses_plugin_sdk:
         inputs = terraform.imported_inputs(
@@ -175,9 +175,6 @@ def imported_inputs(resource: Resource, state: Properties) -> Properties:
         )
         return resource.adjust_imported_inputs(inputs, state)
     return {name: state[name] for name in resource.schema.inputs if state.get(name) is not None}
-
-
-Log = Callable[[str, str], Awaitable[None]]
 
 
 class Servicer(provider_pb2_grpc.ResourceProviderServicer):
@@ -222,7 +219,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
                 inputs = terraform.with_defaults(declared, resource.defaults, decode(request.olds), inputs)
             else:
                 inputs = without_nulls(inputs)
-            failures = failures or resource.check(urn_name(request.urn), configuration(resource, inputs))
+            failures = failures or resource.check(urn_name(request.urn), _configuration(resource, inputs))
             return proto.CheckResponse(
                 inputs=encode(mark_secrets(resource.schema.inputs, inputs)), failures=_failures(failures)
             )
@@ -231,9 +228,9 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Compute the changes and replacements."""
         async with Call(context):
             resource = self._resource(request.urn)
-            state, inputs, planned = await plan_update(resource, request)
+            state, inputs, planned = await _plan_update(resource, request)
             replaced = resource.replacements(state, planned, changed_properties(state, planned))
-            response = diff_response(state, planned, replaced)
+            response = _diff_response(state, planned, replaced)
             response.deleteBeforeReplace = bool(replaced and resource.is_autonamed and "name" in inputs)
             return response
 
@@ -241,7 +238,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Create a resource, or preview its creation."""
         async with Call(context):
             resource = self._resource(request.urn)
-            inputs = configuration(resource, decode(request.properties))
+            inputs = _configuration(resource, decode(request.properties))
             planned = await resource.plan(None, inputs)
             if request.preview:
                 return proto.CreateResponse(properties=_outputs(resource, {**planned, "id": UNKNOWN}))
@@ -258,15 +255,15 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Refresh a resource, or import one when no state is given."""
         async with Call(context):
             resource = self._resource(request.urn)
-            resource_id, before = request.id, stored_state(resource, request.properties)
+            resource_id, before = request.id, _stored_state(resource, request.properties)
             state: Properties | None
             if decode(request.properties):
-                state = await resource.read(resource_id, actual_state(resource, request.properties))
-                inputs = refreshed_inputs(resource, decode(request.inputs), before, state or {})
+                state = await resource.read(resource_id, _actual_state(resource, request.properties))
+                inputs = _refreshed_inputs(resource, decode(request.inputs), before, state or {})
             else:
                 resource_id, state = await resource.import_resource(resource_id)
-                state = with_defaults(resource, state)
-                inputs = imported_inputs(resource, state)
+                state = _with_defaults(resource, state)
+                inputs = _imported_inputs(resource, state)
             if state is None:
                 return proto.ReadResponse()
             state = {**state, "id": resource_id, **_meta(resource)}
@@ -280,7 +277,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Update a resource, or preview its update."""
         async with Call(context):
             resource = self._resource(request.urn)
-            _, inputs, planned = await plan_update(resource, request)
+            _, inputs, planned = await _plan_update(resource, request)
             if not request.preview:
                 async with self._logging_errors(request.urn):
                     planned = await _update(resource, request, planned, inputs)
@@ -291,7 +288,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Delete a resource."""
         async with Call(context), self._logging_errors(request.urn):
             resource = self._resource(request.urn)
-            await resource.delete(request.id, stored_state(resource, request.properties))
+            await resource.delete(request.id, _stored_state(resource, request.properties))
             return empty_pb2.Empty()
 
     async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:  # noqa: N802
@@ -309,7 +306,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Check the provider's own configuration."""
         async with Call(context):
             config = without_nulls(decode(request.news))
-            plain = plain_configuration(self._provider.configuration, config)
+            plain = _plain_configuration(self._provider.configuration, config)
             failures = check_properties(self._provider.configuration, plain)
             failures = failures or self._provider.check_configuration(plain)
             marked = mark_secrets(self._provider.configuration, config)
@@ -317,7 +314,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def DiffConfig(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:  # noqa: N802
         """Compare provider configurations. A change never replaces resources."""
-        return diff_response(decode(request.olds), decode(request.news), ())
+        return _diff_response(decode(request.olds), decode(request.news), ())
 
     async def Configure(  # noqa: N802
         self, request: proto.ConfigureRequest, context: Context
@@ -325,7 +322,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Apply the provider's configuration."""
         async with Call(context):
             config = without_nulls(decode(request.args))
-            await self._provider.configure(plain_configuration(self._provider.configuration, config))
+            await self._provider.configure(_plain_configuration(self._provider.configuration, config))
             return proto.ConfigureResponse(supportsPreview=True)
 
     async def Handshake(  # noqa: N802
@@ -354,7 +351,7 @@ async def _update(
     resource: Resource, request: proto.UpdateRequest, planned: Properties, inputs: Properties
 ) -> Properties:
     """Apply what differs from the stored outputs. A change that failed before is not among it."""
-    stored, actual = stored_state(resource, request.olds), actual_state(resource, request.olds)
+    stored, actual = _stored_state(resource, request.olds), _actual_state(resource, request.olds)
     skipped = set(changed_properties(actual, stored)) - set(changed_properties(stored, planned))
     sent = {name: value for name, value in planned.items() if name not in skipped}
     sent |= {name: actual[name] for name in skipped if name in actual}
@@ -363,7 +360,7 @@ async def _update(
     except ProviderError as error:
         if not resource.uses_plugin_sdk:
             raise
-        remembered = {ACTUAL: mark_secrets(resource.schema.outputs, actual)}
+        remembered = {_ACTUAL: mark_secrets(resource.schema.outputs, actual)}
         outputs = _partial_outputs(resource, request.id, planned | remembered)
         raise InitError(f"updating {request.urn}: {error}", request.id, outputs) from error
 

@@ -10,6 +10,9 @@ from collections.abc import Collection, Iterable, Mapping
 from talos_stacks.simulator.fake_providers.schema import ListOf, ObjectOf, Property, Type
 from talos_stacks.simulator.fake_providers.values import Properties, Value
 
+_DEFAULTS = "__defaults"
+"""The key under which each object lists the inputs that the bridge added."""
+
 
 def with_scalar_defaults(value: Value, defaults: Mapping[str, Value], prefix: str = "") -> Value:
     """Return a configuration or a state in which each missing string, number and boolean has its default."""
@@ -75,10 +78,6 @@ def with_stored_zeros(planned: Value, state: Value) -> Value:
     }
 
 
-DEFAULTS = "__defaults"
-"""The key under which each object lists the inputs that the bridge added."""
-
-
 def with_defaults(
     declared: Mapping[str, Property], defaults: Mapping[str, Value], old: Properties, new: Properties, prefix: str = ""
 ) -> Properties:
@@ -90,11 +89,11 @@ def with_defaults(
     }
     added = sorted(name for name in declared if prefix + name in defaults and name not in result)
     for name in added:
-        if name in old and name in old.get(DEFAULTS, [name]):
+        if name in old and name in old.get(_DEFAULTS, [name]):
             result[name] = _value_with_defaults(declared[name].type, defaults, {}, old[name], f"{prefix}{name}.")
         else:
             result[name] = copy.deepcopy(defaults[prefix + name])
-    return {**result, DEFAULTS: added}
+    return {**result, _DEFAULTS: added}
 
 
 def _value_with_defaults(declared: Type, defaults: Mapping[str, Value], old: Value, new: Value, prefix: str) -> Value:
@@ -109,7 +108,7 @@ def _value_with_defaults(declared: Type, defaults: Mapping[str, Value], old: Val
 def without_marks(value: Value) -> Value:
     """Return a value without the lists of added inputs."""
     if isinstance(value, dict):
-        return {key: without_marks(item) for key, item in value.items() if key != DEFAULTS}
+        return {key: without_marks(item) for key, item in value.items() if key != _DEFAULTS}
     return [without_marks(item) for item in value] if isinstance(value, list) else value
 
 
@@ -123,10 +122,10 @@ def refreshed_inputs(inputs: Value, state: Value) -> Value:
     result = {
         name: refreshed_inputs(value, state[name]) if name in state else None if value else value
         for name, value in inputs.items()
-        if name != DEFAULTS
+        if name != _DEFAULTS
     }
-    unchanged = [name for name in inputs.get(DEFAULTS, ()) if without_marks(inputs.get(name)) == result.get(name)]
-    return {**result, DEFAULTS: unchanged} if unchanged else result
+    unchanged = [name for name in inputs.get(_DEFAULTS, ()) if without_marks(inputs.get(name)) == result.get(name)]
+    return {**result, _DEFAULTS: unchanged} if unchanged else result
 
 
 def imported_inputs(
@@ -138,12 +137,12 @@ def imported_inputs(
         path = prefix + name
         value = _imported_value(declared[name].type, defaults, state[name], f"{path}.")
         if path not in defaults:
-            is_default = not value or value == {DEFAULTS: []}
+            is_default = not value or value == {_DEFAULTS: []}
         else:  # The default of a block never compares equal.
             is_default = value == defaults[path] and not isinstance(value, dict | list | None)
         if declared[name].required or not is_default:
             result[name] = value
-    return {**result, DEFAULTS: []}
+    return {**result, _DEFAULTS: []}
 
 
 def _imported_value(declared: Type, defaults: Mapping[str, Value], value: Value, prefix: str) -> Value:

@@ -38,6 +38,26 @@ _SCHEMA: Mapping[str, Any] = {
 }
 """All schematic keys and their types, in canonical order."""
 
+_SECTOR = 512
+PLATFORMS = frozenset(
+    {"akamai", "aws", "azure", "cloudstack", "digital-ocean", "equinixMetal", "exoscale", "gcp", "hcloud", "metal"}
+    | {"nocloud", "opennebula", "openstack", "oracle", "scaleway", "upcloud", "vmware", "vultr"}
+)
+NAME = re.compile(
+    r"(?P<platform>[a-zA-Z-]+?)-(?P<arch>amd64|arm64)(?P<secureboot>-secureboot)?\.(?P<format>[a-z0-9.]+)"
+)
+
+SERVED = tuple((1, minor) for minor in range(SUPPORT[OLDEST_TALOS].upgrade_from.minor, NEXT_TALOS.minor + 1))
+"""The Talos minor versions that are served: the supported ones, those that can be upgraded to them, and the next."""
+_VERSION = re.compile(r"v?(\d+)\.(\d+)\.(\d+)(-(?:alpha|beta|rc)\.\d+)?")
+_LAST_OFFICIAL = (1, 13)  # later versions publish installers only through the Image Factory
+_OFFICIAL = re.compile(r"[^/]+/siderolabs/installer")
+_FACTORY = re.compile(
+    r"[^/]+/(?:.+/)?(?:(?P<platform>[a-zA-Z-]+)-)??installer(?:-secureboot)?/(?P<schematic>[0-9a-f]{64})"
+)
+_KUBERNETES = re.compile(r"ghcr\.io/siderolabs/kubelet|registry\.k8s\.io/kube-[a-z-]+")
+_UNRELEASED_PATCH = 90  # far beyond the patch releases of any minor version
+
 
 class SchematicError(Exception):
     """An invalid schematic."""
@@ -62,7 +82,7 @@ def canonicalize(text: str) -> str:
 
 
 @cache
-def customization(text: str) -> Mapping[str, Any]:
+def _customization(text: str) -> Mapping[str, Any]:
     """Return the ``customization`` section of a canonical schematic."""
     section: Mapping[str, Any] = (next(iter(load(text)), None) or {}).get("customization", {})
     return section
@@ -70,12 +90,12 @@ def customization(text: str) -> Mapping[str, Any]:
 
 def extensions_in(text: str) -> tuple[str, ...]:
     """Return the system extensions of a canonical schematic."""
-    return tuple(customization(text).get("systemExtensions", {}).get("officialExtensions", ()))
+    return tuple(_customization(text).get("systemExtensions", {}).get("officialExtensions", ()))
 
 
 def kernel_arguments_in(text: str) -> tuple[str, ...]:
     """Return the extra kernel arguments of a canonical schematic."""
-    return tuple(customization(text).get("extraKernelArgs", ()))
+    return tuple(_customization(text).get("extraKernelArgs", ()))
 
 
 def schematic_id(text: str) -> str:
@@ -101,22 +121,12 @@ def _normalize(value: Any, schema: Any, path: str) -> Any:
     return with_sorted_keys(value)
 
 
-SECTOR = 512
-PLATFORMS = frozenset(
-    {"akamai", "aws", "azure", "cloudstack", "digital-ocean", "equinixMetal", "exoscale", "gcp", "hcloud", "metal"}
-    | {"nocloud", "opennebula", "openstack", "oracle", "scaleway", "upcloud", "vmware", "vultr"}
-)
-NAME = re.compile(
-    r"(?P<platform>[a-zA-Z-]+?)-(?P<arch>amd64|arm64)(?P<secureboot>-secureboot)?\.(?P<format>[a-z0-9.]+)"
-)
-
-
 def _raw() -> bytes:
     """Return a disk with a protective MBR and the signature of a GPT."""
-    mbr = bytearray(SECTOR)
+    mbr = bytearray(_SECTOR)
     mbr[450] = 0xEE
     mbr[510:512] = b"\x55\xaa"
-    return bytes(mbr) + b"EFI PART".ljust(SECTOR, b"\0")
+    return bytes(mbr) + b"EFI PART".ljust(_SECTOR, b"\0")
 
 
 def _zstd(content: bytes) -> bytes:
@@ -156,12 +166,12 @@ def build_image(name: str, schematic: str = "", version: str = "") -> bytes | No
     if match["format"] not in ("qcow2", "iso"):
         return content
     label = {"schematic": schematic, "version": version, "platform": match["platform"]}
-    return content.ljust(SECTOR, b"\0") + json.dumps(label).encode()
+    return content.ljust(_SECTOR, b"\0") + json.dumps(label).encode()
 
 
 def read_label(content: bytes, image_format: str = "qcow2") -> dict[str, str]:
     """Return the schematic, version and platform of a fake image in a format, or {} for any other file."""
-    header = FORMATS[image_format]().ljust(SECTOR, b"\0")
+    header = FORMATS[image_format]().ljust(_SECTOR, b"\0")
     try:
         fields: dict[str, str] = json.loads(content[len(header) :]) if content.startswith(header) else {}
     except ValueError:
@@ -169,26 +179,14 @@ def read_label(content: bytes, image_format: str = "qcow2") -> dict[str, str]:
     return fields
 
 
-SERVED = tuple((1, minor) for minor in range(SUPPORT[OLDEST_TALOS].upgrade_from.minor, NEXT_TALOS.minor + 1))
-"""The Talos minor versions that are served: the supported ones, those that can be upgraded to them, and the next."""
-VERSION = re.compile(r"v?(\d+)\.(\d+)\.(\d+)(-(?:alpha|beta|rc)\.\d+)?")
-_LAST_OFFICIAL = (1, 13)  # later versions publish installers only through the Image Factory
-_OFFICIAL = re.compile(r"[^/]+/siderolabs/installer")
-_FACTORY = re.compile(
-    r"[^/]+/(?:.+/)?(?:(?P<platform>[a-zA-Z-]+)-)??installer(?:-secureboot)?/(?P<schematic>[0-9a-f]{64})"
-)
-_KUBERNETES = re.compile(r"ghcr\.io/siderolabs/kubelet|registry\.k8s\.io/kube-[a-z-]+")
-_UNRELEASED_PATCH = 90  # far beyond the patch releases of any minor version
-
-
 def _is_released(tag: str) -> bool:
-    release = VERSION.match(tag)
+    release = _VERSION.match(tag)
     return release is not None and int(release[3]) < _UNRELEASED_PATCH
 
 
 def served_minor_version(text: str) -> tuple[int, int] | None:
     """Return the minor version of a Talos release that the factory serves, or None for any other text."""
-    match = VERSION.fullmatch(text)
+    match = _VERSION.fullmatch(text)
     version = (int(match[1]), int(match[2])) if match else None
     return version if version in SERVED else None
 

@@ -25,6 +25,9 @@ from talos_stacks.simulator.machine.services.etcd_member import Host, Membership
 ETCD = "etcd"
 _LOCAL = "127.0.0.1"
 
+_POLL = 0.2  # real seconds, because etcd runs in real time
+_CLIENT = "apiserver-etcd-client"
+
 
 @dataclass(frozen=True)
 class StaticPod:
@@ -107,10 +110,6 @@ class KubeadmControlPlane(ControlPlaneProcesses):
         """Notify the machine that the API server is ready, once after each start."""
         if not self.running:
             self._on_ready()
-
-
-_POLL = 0.2  # real seconds, because etcd runs in real time
-_CLIENT = "apiserver-etcd-client"
 
 
 class StackedEtcd:

@@ -17,11 +17,14 @@ from talos_stacks.simulator.stackfile import StackFile, strings_in
 from talos_stacks.simulator.tools import ETCD
 from talos_stacks.topology.node_ranges import mapping
 
-API = "kubeadm.k8s.io/v1beta4"
-PKI = "/etc/kubernetes/pki"
-KUBESPRAY_PKI = "/etc/kubernetes/ssl"
-GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
+_API = "kubeadm.k8s.io/v1beta4"
+_PKI = "/etc/kubernetes/pki"
+_KUBESPRAY_PKI = "/etc/kubernetes/ssl"
+_GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
 """Groups of the bootstrap token: kubeadm's default, and the one that Talos nodes need."""
+
+KUBEADM_VARIABLE = "LAB_KUBEADM"
+"""The environment variable that names a file with the kubeadm cluster's ClusterConfiguration."""
 
 
 @dataclass(frozen=True)
@@ -58,13 +61,13 @@ class ClusterSpec:
     @property
     def is_kubespray(self) -> bool:
         """Whether the cluster has Kubespray's layout, which its ``certificatesDir`` selects."""
-        return self.overrides.get("certificatesDir") == KUBESPRAY_PKI
+        return self.overrides.get("certificatesDir") == _KUBESPRAY_PKI
 
     @property
     def ca_folder(self) -> Path | None:
         """The folder with existing CAs and keys, if ``certificatesDir`` is not kubeadm's default."""
-        directory = str(self.overrides.get("certificatesDir") or PKI)
-        return None if directory in (PKI, KUBESPRAY_PKI) else Path(directory)
+        directory = str(self.overrides.get("certificatesDir") or _PKI)
+        return None if directory in (_PKI, _KUBESPRAY_PKI) else Path(directory)
 
     def documents(self, node: NodeSpec, token: str, certificates: str = "") -> str:
         """Return kubeadm's configuration for one node, as YAML documents in JSON syntax.
@@ -78,21 +81,21 @@ class ClusterSpec:
         }
         cluster = {
             "controlPlaneEndpoint": self.endpoint,
-            "apiVersion": API,
+            "apiVersion": _API,
             **(self.overrides or {"apiServer": {"certSANs": ["localhost", "127.0.0.1"]}}),
             "kind": "ClusterConfiguration",
             "kubernetesVersion": self.kubernetes,
-            "certificatesDir": certificates or (KUBESPRAY_PKI if self.is_kubespray else PKI),
+            "certificatesDir": certificates or (_KUBESPRAY_PKI if self.is_kubespray else _PKI),
             "networking": networking | dict(self.overrides.get("networking") or {}),
             **self._etcd_override(),
         }
         socket = "unix:///run/containerd/containerd.sock"
         init = {
-            "apiVersion": API,
+            "apiVersion": _API,
             "kind": "InitConfiguration",
             "localAPIEndpoint": {"advertiseAddress": node.address, "bindPort": KUBERNETES_API_PORT},
             "nodeRegistration": {"name": node.name, "criSocket": socket},
-            "bootstrapTokens": [{"token": token, "ttl": "0s", "groups": list(GROUPS)}],
+            "bootstrapTokens": [{"token": token, "ttl": "0s", "groups": list(_GROUPS)}],
         }
         return "\n---\n".join(map(json.dumps, (init, cluster)))
 
@@ -104,10 +107,6 @@ class ClusterSpec:
             return {}
         local = (self.overrides.get("etcd") or {}).get("local") or {}
         return {"etcd": {"local": {"imageTag": f"{ETCD.version}-0", **local}}}
-
-
-KUBEADM_VARIABLE = "LAB_KUBEADM"
-"""The environment variable that names a file with the kubeadm cluster's ClusterConfiguration."""
 
 
 def read_cluster_configuration() -> dict[str, Any]:

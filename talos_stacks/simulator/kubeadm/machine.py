@@ -20,6 +20,8 @@ from talos_stacks.simulator.machine.environment import PoweredMachine, Simulatio
 from talos_stacks.simulator.machine.kubernetes.kubelet import PodlessKubelet
 from talos_stacks.simulator.machine.services.etcd_member import peer_url
 
+_ROLE = "node-role.kubernetes.io/control-plane"
+
 
 def _new_token() -> str:
     return f"{secrets.token_hex(3)}.{secrets.token_hex(8)}"
@@ -47,9 +49,6 @@ class KubeadmEnvironment:
     def root(self, node: NodeSpec) -> Path:
         """Return the folder that is ``/`` on a machine."""
         return self.folder / node.name
-
-
-_ROLE = "node-role.kubernetes.io/control-plane"
 
 
 class KubeadmHost:

@@ -19,8 +19,15 @@ from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
 _ADMINISTRATORS = "kubeadm:cluster-admins"
 _RBAC = "rbac.authorization.k8s.io"
 _PLUGIN = "network-plugin"
-API_ADDRESS = "kubernetes-services-endpoint"
+_API_ADDRESS = "kubernetes-services-endpoint"
 """The optional ConfigMap from which the plugin, like Calico, takes the address of the API."""
+
+_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
+
+_SHARED = ("ca", "front-proxy-ca", "etcd/ca", "sa")
+"""The key pairs that all control plane nodes share."""
+
+_SUPER_ADMIN = "super-admin.conf"
 
 
 def objects() -> Iterator[tuple[str, dict[str, Any]]]:
@@ -59,7 +66,7 @@ def _cni_pod_spec() -> dict[str, Any]:
             {
                 "name": _PLUGIN,
                 "image": f"registry.example.com/{_PLUGIN}:v1",
-                "envFrom": [{"configMapRef": {"name": API_ADDRESS, "optional": True}}],
+                "envFrom": [{"configMapRef": {"name": _API_ADDRESS, "optional": True}}],
                 "volumeMounts": [{"name": "cni", "mountPath": "/host/etc/cni/net.d"}],
             }
         ],
@@ -67,10 +74,7 @@ def _cni_pod_spec() -> dict[str, Any]:
     }
 
 
-_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
-
-
-def write_files(root: Path, token: str) -> None:
+def _write_files(root: Path, token: str) -> None:
     """Link a control plane node's PKI folder, and write the files that Kubespray's flags refer to.
 
     The encryption key is derived from the cluster's random ``token``, so that all nodes get the same one.
@@ -118,16 +122,10 @@ async def use_local_proxy(control_plane: KubeadmControlPlane) -> None:
         kubeconfig = re.sub("server: .*", server, kube_proxy.json()["data"]["kubeconfig.conf"])
         responses.append(await control_plane.call(path, "PATCH", {"data": {"kubeconfig.conf": kubeconfig}}))
     address = {"KUBERNETES_SERVICE_HOST": "localhost", "KUBERNETES_SERVICE_PORT": str(KUBERNETES_API_PORT)}
-    config_map = {"metadata": {"name": API_ADDRESS}, "data": address}
+    config_map = {"metadata": {"name": _API_ADDRESS}, "data": address}
     responses.append(await control_plane.call(_CONFIG_MAPS, "POST", config_map))
     if any(response is None or response.status not in (200, 201) for response in responses):
         raise LabError("the kubeadm cluster did not accept the address of Kubespray's local proxy")
-
-
-_SHARED = ("ca", "front-proxy-ca", "etcd/ca", "sa")
-"""The key pairs that all control plane nodes share."""
-
-_SUPER_ADMIN = "super-admin.conf"
 
 
 class KubeadmError(LabError):
@@ -149,7 +147,7 @@ class Kubeadm:
         kubernetes = root / "etc/kubernetes"
         pki, manifests = kubernetes / "pki", kubernetes / "manifests"
         if self._spec.is_kubespray:
-            write_files(root, self._token)
+            _write_files(root, self._token)
         for folder in (pki / "etcd", manifests, root / "var/lib/etcd"):
             folder.mkdir(parents=True, mode=0o700, exist_ok=True)
         if shared := first / "etc/kubernetes/pki" if first else self._spec.ca_folder:

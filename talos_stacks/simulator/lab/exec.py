@@ -22,6 +22,11 @@ from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import read
 from talos_stacks.topology.platforms import PROVIDERS
 
+_PLATFORM_PROVIDERS = frozenset({"lab", *(provider.package for provider in PROVIDERS.values())})
+"""Always fake, even with LAB_PLUGINS=real, because the real ones would contact real infrastructure."""
+_FAKE_PROVIDERS = ("talos", *sorted(_PLATFORM_PROVIDERS))
+"""The packages in ``fake_providers``."""
+
 
 def wrap_command(run: Run, command: Sequence[str]) -> list[str]:
     """Return a command line that runs ``command`` in the lab's namespace.
@@ -61,7 +66,7 @@ def _spawn(run: Run, command: list[str]) -> subprocess.Popen[bytes]:
         raise LabError(f"{command[0]}: {error.strerror}") from error
 
 
-def lab_prefix(stack: str, project: Path) -> str:
+def _lab_prefix(stack: str, project: Path) -> str:
     """Return the words that run a command in a stack's lab, from the current directory."""
     words = ["talos-stacks", "lab", "run", "--stack", stack]
     if project.resolve() != find_project().resolve():
@@ -73,7 +78,7 @@ def lab_prefix(stack: str, project: Path) -> str:
 def hints_for_lab(stack: str, project: Path) -> Iterator[None]:
     """Make this process, and those that it starts during the block, suggest commands that run in a stack's lab."""
     before = os.environ.get(LAB_PREFIX)
-    os.environ[LAB_PREFIX] = lab_prefix(stack, project)
+    os.environ[LAB_PREFIX] = _lab_prefix(stack, project)
     try:
         yield
     finally:
@@ -81,12 +86,6 @@ def hints_for_lab(stack: str, project: Path) -> Iterator[None]:
             del os.environ[LAB_PREFIX]
         else:
             os.environ[LAB_PREFIX] = before
-
-
-PLATFORM_PROVIDERS = frozenset({"lab", *(provider.package for provider in PROVIDERS.values())})
-"""Always fake, even with LAB_PLUGINS=real, because the real ones would contact real infrastructure."""
-FAKE_PROVIDERS = ("talos", *sorted(PLATFORM_PROVIDERS))
-"""The packages in ``fake_providers``."""
 
 
 def uses_real_plugins() -> bool:
@@ -122,8 +121,8 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     if not shutil.which("pulumi-resource-pulumi-python"):
         write_script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])
     write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.engine.plugin"])
-    for name in FAKE_PROVIDERS:
-        if not uses_real_plugins() or name in PLATFORM_PROVIDERS:
+    for name in _FAKE_PROVIDERS:
+        if not uses_real_plugins() or name in _PLATFORM_PROVIDERS:
             write_script(
                 run.bin / f"pulumi-resource-{name}", [*python, "-m", "talos_stacks.simulator.fake_providers", name]
             )
@@ -150,7 +149,7 @@ def plugin_declarations(run: Run) -> dict[str, list[dict[str, str]]]:
 
 def missing_real_plugins() -> list[str]:
     """Return the plugins that LAB_PLUGINS=real needs but that are neither on PATH nor installed."""
-    required = [name for name in FAKE_PROVIDERS if name not in PLATFORM_PROVIDERS] if uses_real_plugins() else []
+    required = [name for name in _FAKE_PROVIDERS if name not in _PLATFORM_PROVIDERS] if uses_real_plugins() else []
     names = [f"pulumi-resource-{name}" for name in required]
     return [name for name in names if not shutil.which(name) and not list(user_plugin_folder().glob(f"*/{name}"))]
 

@@ -17,6 +17,18 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackError, read, strings_in
 from talos_stacks.topology.stackfile import settings_files
 
+_CHANGES = frozenset(
+    {
+        JournalEvent.CONFIGURATION,
+        JournalEvent.INSTALL,
+        JournalEvent.DELETED,
+        JournalEvent.WIPED,
+        JournalEvent.ETCD_LEFT,
+        JournalEvent.ETCD_RESTORED,
+    }
+)
+"""The journal events after which a cluster is no longer as it was deployed."""
+
 
 def digest_inputs(folder: Path, stack: str, *, with_program: bool) -> str:
     """Return a digest of a stack's files, the files that they name, the patches and optionally the Python files."""
@@ -57,19 +69,6 @@ def _program(folder: Path) -> Iterator[Path]:
     yield from folder.glob("*.py")
     for marker in folder.glob("*/__init__.py"):
         yield from marker.parent.rglob("*.py")
-
-
-_CHANGES = frozenset(
-    {
-        JournalEvent.CONFIGURATION,
-        JournalEvent.INSTALL,
-        JournalEvent.DELETED,
-        JournalEvent.WIPED,
-        JournalEvent.ETCD_LEFT,
-        JournalEvent.ETCD_RESTORED,
-    }
-)
-"""The journal events after which a cluster is no longer as it was deployed."""
 
 
 def update_files(run: Run) -> list[Path]:

@@ -38,6 +38,13 @@ from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
 from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
 from talos_stacks.topology.platforms import PLATFORMS
 
+_START_TIMEOUT = 30.0  # seconds
+_KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up
+_MODULE = "talos_stacks.simulator.lab.simulation"
+
+Log = Callable[[str], None]
+"""Prints one line of progress."""
+
 
 def should_isolate(stack: StackFile, log: Callable[[str], None]) -> bool:
     """Return whether to use an isolated namespace. Without one, only a stack on loopback addresses can run."""
@@ -65,7 +72,7 @@ def should_isolate(stack: StackFile, log: Callable[[str], None]) -> bool:
     return False
 
 
-def check_ports_free(stack: StackFile) -> None:
+def _check_ports_free(stack: StackFile) -> None:
     """Raise LabError if a port that the lab needs is in use. An isolated network needs no such check."""
     in_use = [
         format_host_port(address, port) for address, port in stack.listeners if not namespace.can_listen(address, port)
@@ -76,14 +83,6 @@ def check_ports_free(stack: StackFile) -> None:
             "of another checkout is running, run `talos-stacks lab down` there;"
             " otherwise stop the process that uses the port"
         )
-
-
-_START_TIMEOUT = 30.0  # seconds
-_KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up
-_MODULE = "talos_stacks.simulator.lab.simulation"
-
-Log = Callable[[str], None]
-"""Prints one line of progress."""
 
 
 def start(
@@ -169,7 +168,7 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or is_enabled("LAB_KUBERNETES") else None
     _stop(run)  # a crashed lab, or one that is replaced
     if not isolated:
-        check_ports_free(stack)
+        _check_ports_free(stack)
     machines = len(stack.hardware(upcoming))  # an invalid inventory stops the start here
     run.create()
     run.save(

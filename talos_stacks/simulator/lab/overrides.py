@@ -25,6 +25,13 @@ from talos_stacks.simulator.settings import STORAGE_SYSTEMS, parse_storage_syste
 from talos_stacks.simulator.stackfile import StackFile, parse_address, read
 from talos_stacks.topology.node_ranges import mapping
 
+_SECRETS = (("usernameSecret", "bmcUsername", "username"), ("passwordSecret", "bmcPassword", "password"))
+"""The key that names a secret, its default, and the emulator's credential that becomes its value."""
+
+_SELECTORS = ("namespace", "name", "labelSelector")
+Settings = Mapping[str, Any]
+"""The settings of a running lab."""
+
 
 class Passphrase:
     """Encrypts values with one passphrase and salt."""
@@ -50,10 +57,6 @@ class Passphrase:
         """Return the value of a ``secure`` key that has this passphrase and salt."""
         _, nonce, encrypted = ciphertext.split(":")
         return self._cipher.decrypt(b64decode(nonce), b64decode(encrypted), None).decode(errors="replace")
-
-
-_SECRETS = (("usernameSecret", "bmcUsername", "username"), ("passwordSecret", "bmcPassword", "password"))
-"""The key that names a secret, its default, and the emulator's credential that becomes its value."""
 
 
 def check_bmcs(stack: StackFile, *, is_isolated: bool) -> None:
@@ -152,11 +155,6 @@ def _missing_service(host: StackFile, stack: StackFile, *, is_isolated: bool) ->
     if not is_isolated and namespace.needs_namespace(stack.addresses):
         return "its addresses are outside 127.0.0.0/8, and this lab has no isolated network"
     return ""
-
-
-_SELECTORS = ("namespace", "name", "labelSelector")
-Settings = Mapping[str, Any]
-"""The settings of a running lab."""
 
 
 def available_presets(settings: Settings) -> Collection[str]:

@@ -63,13 +63,13 @@ class SecretField:
         return dict(zip(names, match.groups(), strict=False)) if match else {}
 
 
-def likely_values(topology: Topology, field: SecretField, index: int) -> Iterator[str]:
+def _likely_values(topology: Topology, field: SecretField, index: int) -> Iterator[str]:
     """Yield values with which a node works, which the checks alone do not ensure. ``index`` numbers the secret."""
     network = topology.network
     address = _unused_address(index)
     by_path: dict[str, Sequence[object]] = {
         r"issuer\.privateKey": [write_key(ec.generate_private_key(ec.SECP256R1()))],
-        _KEYS_OF_32_BYTES: [random_key()],
+        _KEYS_OF_32_BYTES: [_random_key()],
         r"RegistryTLSConfig\.ca|cert|certificates?|acceptedCAs": [_key_pair().crt],
         r"(RegistryTLSConfig\.clientIdentity|issuingCA)\.key": [_key_pair().key],
         r"crt|tls\.ca": [base64.b64encode(_key_pair().crt.encode()).decode()],
@@ -102,13 +102,13 @@ def likely_values(topology: Topology, field: SecretField, index: int) -> Iterato
         yield field.sample
 
 
-def other_values(topology: Topology, fields: Sequence[SecretField], index: int) -> Iterator[str]:
+def _other_values(topology: Topology, fields: Sequence[SecretField], index: int) -> Iterator[str]:
     """Yield a value of each format, and of the parts from which a patch can build one."""
     address = _unused_address(index)
     port = 10000 + index
     yield from (address, f"{address}/32", f"{address}:{port}")
     yield from (f"https://{address}", f"https://{address}:{port}", f"https://{address}/v2", f"tcp://{address}:{port}")
-    yield from (random_key(), _key_pair().crt, _key_pair().key)
+    yield from (_random_key(), _key_pair().crt, _key_pair().key)
     yield from (str(port), "24", "true", "false", "5m", "1GiB", f"lab{index}", f"LAB{index}=1", f"/var/lab{index}")
     yield from ("{}", "# empty", f"2001:db8::{index + 1:x}", f"2001:db8::{index + 1:x}/64")
     yield from (topology.name, str(topology.endpoint), *map(str, topology.network.vips))
@@ -139,7 +139,7 @@ def _host_number(index: int) -> int:
     return 250 - index % 240
 
 
-def random_key() -> str:
+def _random_key() -> str:
     """Return 32 random bytes in base64."""
     return base64.b64encode(secrets.token_bytes(32)).decode()
 
@@ -165,7 +165,7 @@ def _secret_data(plan: Plan) -> dict[str, str]:
     entries = (entry for patch in patches for document in parse(patch.text) for entry in document.entries)
     manifests = (entry.text for entry in entries if is_manifest_entry(entry))
     values = (value for manifest in manifests for value in encoded_values(manifest))
-    return {name: random_key() for value in values for name in secrets_in(value)}
+    return {name: _random_key() for value in values for name in secrets_in(value)}
 
 
 class _Search:
@@ -200,9 +200,9 @@ class _Search:
         index = list(self._texts).index(name)
         fields = [field for field in self._fields if name in secrets_in(field.written)]
         for field in fields:
-            yield from filter(None, map(field.split, likely_values(topology, field, index)))
+            yield from filter(None, map(field.split, _likely_values(topology, field, index)))
         yield {name: self._texts[name]}
-        for value in other_values(topology, fields, index):
+        for value in _other_values(topology, fields, index):
             yield next(filter(None, (field.split(value) for field in fields)), {name: value})
 
     def _passes(self, values: Mapping[str, str]) -> bool:

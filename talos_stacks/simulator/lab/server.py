@@ -33,6 +33,9 @@ from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, rea
 from talos_stacks.topology.disks import Disk as StackDisk
 from talos_stacks.topology.node_ranges import mapping
 
+_MAX_REQUEST_SIZE = 1 << 20
+"""The size limit of a request, in bytes."""
+
 
 def read_hardware(description: Mapping[str, Any]) -> Hardware:
     """Return hardware that grows to fit a configuration. Only an install disk from the stack file is fixed."""
@@ -99,10 +102,6 @@ class LayoutReader:
             self._repairs_disks,
             deletes_volumes=stack.platform == "proxmox",
         )
-
-
-_MAX_REQUEST_SIZE = 1 << 20
-"""The size limit of a request, in bytes."""
 
 
 class Simulator:

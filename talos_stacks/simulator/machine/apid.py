@@ -62,13 +62,21 @@ _RULES: Mapping[str, frozenset[str]] = {
     **dict.fromkeys(("/cosi.resource.State/Get", "/cosi.resource.State/List", "/cosi.resource.State/Watch"), _READ),
 }
 
+_TRUSTD_PORT = 50001
+
+_PROXY_METADATA = ("node", "nodes", "proxyfrom", ROLE_METADATA)
+_ONE_TO_MANY_SERVICES = ("machine.MachineService", "cluster.ClusterService", "storage.StorageService")
+_BACKOFF_FACTOR, _MAX_BACKOFF = 1.6, 15.0  # the latter in simulated seconds
+_TIMEOUT = 30.0  # real seconds for the target to respond to a unary call
+
+_LINGER = 0.05  # real seconds for flushing responses that were already written
+_RESPONSE_TIMEOUT = 5.0  # real seconds
+_FIREWALL = "its firewall blocks the operator"
+
 
 def can_call(method: str, roles: Iterable[str]) -> bool:
     """Return whether any of ``roles`` may call ``method``, a full path. A method without a rule requires os:admin."""
     return bool(_RULES.get(method, _ADMINISTER) & set(roles))
-
-
-_TRUSTD_PORT = 50001
 
 
 @dataclass(frozen=True)
@@ -79,14 +87,14 @@ class Identity:
     client: ssl.SSLContext | None = None
 
 
-def maintenance_identity(session: BootContext) -> Identity:
+def _maintenance_identity(session: BootContext) -> Identity:
     """Return an identity with a throwaway CA that does not ask for client certificates."""
     hosts = (session.hostname, session.address)
     pair = new_ca("maintenance").issue("maintenance-service.talos.dev", [SERVER_AUTH], hosts=hosts)
     return Identity(server_context(pair, h2=True))
 
 
-async def configured_identity(session: BootContext) -> Identity:
+async def _configured_identity(session: BootContext) -> Identity:
     """Return the identity of a configured machine. A worker waits for trustd on a control plane node to sign it."""
     settings = session.settings
     if settings.is_control_plane:
@@ -204,12 +212,6 @@ def _abort_after_handshake(protocol: H2Protocol, transport: asyncio.BaseTranspor
     """Abort a connection that was still in its TLS handshake when the listener closed."""
     type(protocol).connection_made(protocol, transport)
     cast(asyncio.WriteTransport, transport).abort()
-
-
-_PROXY_METADATA = ("node", "nodes", "proxyfrom", ROLE_METADATA)
-_ONE_TO_MANY_SERVICES = ("machine.MachineService", "cluster.ClusterService", "storage.StorageService")
-_BACKOFF_FACTOR, _MAX_BACKOFF = 1.6, 15.0  # the latter in simulated seconds
-_TIMEOUT = 30.0  # real seconds for the target to respond to a unary call
 
 
 def targets(method: str, metadata: MultiDict[Any]) -> tuple[str, ...] | None:
@@ -349,11 +351,6 @@ def _set_error(metadata: Any, error: GRPCError) -> None:
     metadata.status.message = error.message or ""
 
 
-_LINGER = 0.05  # real seconds for flushing responses that were already written
-_RESPONSE_TIMEOUT = 5.0  # real seconds
-_FIREWALL = "its firewall blocks the operator"
-
-
 class ApiPort:
     """The listener of one boot session and, on a control plane node, its proxy to other nodes."""
 
@@ -386,7 +383,7 @@ class ApiPort:
         """Serve the API in maintenance mode, if the machine has an address."""
         session = self._session
         if session.hardware.dhcp or system_disk.assigns_address(session.hardware, session.entry.cmdline):
-            await self._serve(maintenance_identity(session))
+            await self._serve(_maintenance_identity(session))
         else:
             session.record(JournalEvent.ADDRESS_LOST, why="neither DHCP nor a kernel argument gives it its address")
 
@@ -432,7 +429,7 @@ class ApiPort:
         self._opened_on = session.addresses
         if self._check_wiring():
             return
-        identity = await configured_identity(session)
+        identity = await _configured_identity(session)
         self.relay = Proxy(identity.client, session) if identity.client else None
         await self._serve(identity)
 

@@ -36,6 +36,9 @@ _MAX_TEXT = 256  # characters
 _REGEX_PART = re.compile(r"(\((?:\?\w*:?)?|\[(?:\[:\w+:\]|\\.|[^\]\\])++\]|\\?.)(?:([*+?]|\{(\d{1,3})[\d,]*\})\??)?")
 """A character, class or parenthesis, then its quantifier, and the lower bound in that."""
 
+_LARGEST_DISK = 256 * TIB
+_RESERVE = 4 * GIB  # for the partition table and the boot partitions
+
 
 def fit_disk(selector: str, disk: Disk, *, is_system: bool) -> Disk | None:
     """Return a variant of a disk that the selector matches."""
@@ -127,10 +130,6 @@ def _macs(pattern: str, current: str) -> Iterator[str]:
     for mac in (start + current[len(start) : len(current) - len(end)] + end, current[: -len(pattern)] + pattern):
         if re.fullmatch(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}", mac):
             yield mac
-
-
-_LARGEST_DISK = 256 * TIB
-_RESERVE = 4 * GIB  # for the partition table and the boot partitions
 
 
 def assume_hardware(machine: MachineState, settings: Settings) -> None:

@@ -26,6 +26,11 @@ Log = Callable[[str], None]
 ENVIRONMENT, IO, INSTALL = 4, 6, 7
 """Exit codes of the installer versions that distinguish between failures."""
 
+INTERVAL = 900.0
+"""Simulated seconds between two sweeps."""
+GRACE_SWEEPS = 4
+"""Sweeps that an unused image survives. Pulling it again does not restart the count."""
+
 
 async def run(session: BootSession, image: str, log: Log, *, with_lifecycle_service: bool = False) -> int:
     """Install the version of ``image`` next to the running one, pass the output to ``log``, and return the exit code.
@@ -124,12 +129,6 @@ async def _run_installer(session: BootSession, disk: Disk | None) -> str:
         return "failed to install the boot loader"
     machine.install(image, session.text)
     return ""
-
-
-INTERVAL = 900.0
-"""Simulated seconds between two sweeps."""
-GRACE_SWEEPS = 4
-"""Sweeps that an unused image survives. Pulling it again does not restart the count."""
 
 
 class ImageCollector:

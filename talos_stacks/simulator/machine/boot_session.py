@@ -49,6 +49,11 @@ from talos_stacks.simulator.machine.views import Container, NodeView, Reports
 from talos_stacks.simulator.machine.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.wiring import primary_address
 
+_SHORTEST_OUTAGE = 12.0  # real seconds, in which a client can notice that the machine is lost
+_POLL = 0.1  # real seconds
+
+MachineStage = MachineStatusEvent.MachineStage
+
 
 def load_user_data(hardware: Hardware, version: str) -> Settings:
     """Return the partial config, which may be empty. Raises ConfigRejectedError if Talos would retry forever."""
@@ -63,10 +68,6 @@ def load_user_data(hardware: Hardware, version: str) -> Settings:
     if settings.complete:
         raise ConfigRejectedError("the lab does not simulate a complete config in user data")
     return settings
-
-
-_SHORTEST_OUTAGE = 12.0  # real seconds, in which a client can notice that the machine is lost
-_POLL = 0.1  # real seconds
 
 
 class TryMode:
@@ -104,9 +105,6 @@ class TryMode:
         self._session.record(JournalEvent.CONFIGURATION_TAKEN_BACK)
         if text is not None:
             self._configure(text, settings)
-
-
-MachineStage = MachineStatusEvent.MachineStage
 
 
 class BootSession:

@@ -20,6 +20,9 @@ _DISK_TYPES: dict[str, dict[str, object]] = {
     "cd": {"cdrom": True},
 }
 
+PLATFORMS = ("metal", "nocloud", "openstack", "scaleway")
+INSTALL_DISK, DATA_DISKS, PORTS = ANY_DEVICE = ("install-disk", "data-disks", "ports")
+
 
 @dataclass(frozen=True)
 class Disk:
@@ -65,14 +68,14 @@ class Disk:
 
 
 # Recording maintenance-iso: the root file system is on a loop device, and an empty CD-ROM drive is not read-only.
-LOOP_DEVICE = Disk("/dev/loop0", 110 * MIB, "", bus_path="/virtual", transport="", readonly=True)
-CD_ROM = Disk(
+_LOOP_DEVICE = Disk("/dev/loop0", 110 * MIB, "", bus_path="/virtual", transport="", readonly=True)
+_CD_ROM = Disk(
     "/dev/sr0", 0, "QEMU CD-ROM", bus_path="/pci0000:00/0000:00:06.0/virtio3/host0/target0:0:1/0:0:1:0", cdrom=True
 )
 # Recording proxmox/virtio-scsi-single: the cloud-init drive and an empty one. Neither is read-only.
 _DVD_ROM = Disk(size=0, model="QEMU DVD-ROM", modalias="scsi:t-0x05", transport="sata", cdrom=True)
 _SATA = "/pci0000:00/0000:00:1f.2"
-NOCLOUD_DRIVES = (
+_NOCLOUD_DRIVES = (
     replace(
         _DVD_ROM, name="/dev/sr0", size=4 * MIB, rotational=True, bus_path=f"{_SATA}/ata2/host4/target4:0:0/4:0:0:0"
     ),
@@ -116,9 +119,7 @@ def free_disk_name(prefix: str, disks: Iterable[Disk]) -> str:
     return next(prefix + suffix for suffix in suffixes if prefix + suffix not in taken)
 
 
-PLATFORMS = ("metal", "nocloud", "openstack", "scaleway")
-INSTALL_DISK, DATA_DISKS, PORTS = ANY_DEVICE = ("install-disk", "data-disks", "ports")
-_DRIVES = {"metal": (CD_ROM,), "nocloud": NOCLOUD_DRIVES}
+_DRIVES = {"metal": (_CD_ROM,), "nocloud": _NOCLOUD_DRIVES}
 
 
 class HardwareError(ValueError):
@@ -200,7 +201,7 @@ class Hardware:
     def block_devices(self) -> list[Disk]:
         """The disks as Talos lists them: by name, with a loop device and the drive for an ISO or cloud-init."""
         drives = _DRIVES.get(self.platform, ())
-        by_name = {disk.name: disk for disk in (LOOP_DEVICE, *drives, *self.disks)}
+        by_name = {disk.name: disk for disk in (_LOOP_DEVICE, *drives, *self.disks)}
         return [by_name[name] for name in sorted(by_name)]
 
     @property

@@ -22,6 +22,16 @@ _READ_SIZE = 64 * 1024  # bytes
 _ACCEPT_ITERATIONS = 3  # event loop iterations from the kernel accepting a connection until the server tracks it
 _Head: TypeAlias = h11.Request | h11.Response
 
+_REASONS = {
+    400: "BadRequest",
+    401: "Unauthorized",
+    403: "Forbidden",
+    404: "NotFound",
+    405: "MethodNotAllowed",
+    409: "AlreadyExists",
+    429: "TooManyRequests",
+}
+
 
 @dataclass(frozen=True)
 class Response:
@@ -270,17 +280,6 @@ def _subject(certificate: Mapping[str, Any] | None) -> dict[str, list[str]]:
         for key, value in part:
             names.setdefault(key, []).append(value)
     return names
-
-
-_REASONS = {
-    400: "BadRequest",
-    401: "Unauthorized",
-    403: "Forbidden",
-    404: "NotFound",
-    405: "MethodNotAllowed",
-    409: "AlreadyExists",
-    429: "TooManyRequests",
-}
 
 
 def failure(code: int, message: str, **fields: object) -> Response:

@@ -33,6 +33,11 @@ _SELECTOR_FIELDS = {
     "permanentAddr": "mac(link.permanent_addr)",
 }
 
+_MAX_LINK_NAME = 15  # the kernel's limit
+_LOOPBACK_TYPE, _TUNNEL = 772, 65534  # ARPHRD_LOOPBACK and ARPHRD_NONE
+_MTU = 1500
+NamedLink = tuple[str, LinkStatusSpec]
+
 
 @dataclass(frozen=True)
 class Selector:
@@ -163,12 +168,6 @@ def _selector(selector: Document) -> Selector:
         if (pattern := selector.get(key))
     ]
     return Selector(" && ".join([*terms, json.dumps(selector.get("physical", bool(terms)))]))
-
-
-_MAX_LINK_NAME = 15  # the kernel's limit
-_LOOPBACK_TYPE, _TUNNEL = 772, 65534  # ARPHRD_LOOPBACK and ARPHRD_NONE
-_MTU = 1500
-NamedLink = tuple[str, LinkStatusSpec]
 
 
 class KernelNetwork:

@@ -23,6 +23,19 @@ _BOOT_PARTITIONS = (("EFI", 2101 * MIB, "vfat"), ("META", MIB, "talosmeta"))
 _IMAGE_META, _IMAGE_GAP = 4, 1901 * MIB
 """The number of META in a dual-boot image. With UEFI, STATE takes the start of the deleted BIOS and BOOT partitions."""
 
+PARTITION, DISK, DIRECTORY, EXISTING, EXTERNAL = "partition", "disk", "directory", "existing", "external"
+_PROMOTABLE = ("ETCD", "CRI", "KUBELET", "LOG")
+SYSTEM_VOLUMES = ("META", "STATE", "EPHEMERAL", *_PROMOTABLE)
+_KEY_TYPES = ("kms", "nodeID", "static", "tpm")
+
+UNATTENDED = "UnattendedInstallConfig"
+_TYPES = {
+    "nvme": 'disk.transport == "nvme"',
+    "sd": 'disk.transport == "mmc"',
+    "hdd": "disk.rotational",
+    "ssd": "!disk.rotational",
+}
+
 
 @dataclass
 class Partition:
@@ -121,12 +134,6 @@ class Partitions:
         self._all = [partition for partition in self if partition.disk not in disks]
 
 
-PARTITION, DISK, DIRECTORY, EXISTING, EXTERNAL = "partition", "disk", "directory", "existing", "external"
-_PROMOTABLE = ("ETCD", "CRI", "KUBELET", "LOG")
-SYSTEM_VOLUMES = ("META", "STATE", "EPHEMERAL", *_PROMOTABLE)
-_KEY_TYPES = ("kms", "nodeID", "static", "tpm")
-
-
 @dataclass(frozen=True)
 class Volume:
     """One volume. ``id`` is also the label of its partition, and ``keys`` has the types of its encryption keys."""
@@ -215,15 +222,6 @@ def _read(document: Document, defaults: Volume) -> Volume:
 def _key_types(encryption: object) -> tuple[str, ...]:
     keys = section(encryption).get("keys") or ()
     return tuple(name for name in _KEY_TYPES if any(section(key).get(name) is not None for key in keys))
-
-
-UNATTENDED = "UnattendedInstallConfig"
-_TYPES = {
-    "nvme": 'disk.transport == "nvme"',
-    "sd": 'disk.transport == "mmc"',
-    "hdd": "disk.rotational",
-    "ssd": "!disk.rotational",
-}
 
 
 def select(settings: Settings, hardware: Hardware) -> Disk | None:

@@ -21,9 +21,20 @@ from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.views import MachineView
 
 DISK_NAME = "default-disk"
-USER_VOLUME = "longhorn"
+_USER_VOLUME = "longhorn"
 """A machine that joins with a user volume of this name has its replicas there, and not in /var/lib/longhorn."""
-_USER_VOLUME_PATH = f"/var/mnt/{USER_VOLUME}/"
+_USER_VOLUME_PATH = f"/var/mnt/{_USER_VOLUME}/"
+
+LAST_REPLICA = "a volume without a healthy replica"
+_REPLICAS = 3
+_REBUILD = 600.0
+"""Simulated seconds until a node's replicas are healthy again, or until those of a removed node exist elsewhere."""
+REACTION = 15.0
+"""Simulated seconds until an operator reacts to a cordon or to a stopped pod. This is Rook's requeue interval."""
+_TERMINATION = 5.0
+"""Simulated seconds from the eviction of a pod until it is gone."""
+_STOPS = (JournalEvent.REBOOT, JournalEvent.POWER_OFF)
+_REMOVALS = (JournalEvent.RESET, JournalEvent.DELETED)
 
 
 class DiskChangeError(ValueError):
@@ -69,18 +80,6 @@ class LonghornDisk:
         if spec is not None and self.spec is None:
             self.erased_at = None
         self.spec = spec
-
-
-LAST_REPLICA = "a volume without a healthy replica"
-REPLICAS = 3
-REBUILD = 600.0
-"""Simulated seconds until a node's replicas are healthy again, or until those of a removed node exist elsewhere."""
-REACTION = 15.0
-"""Simulated seconds until an operator reacts to a cordon or to a stopped pod. This is Rook's requeue interval."""
-TERMINATION = 5.0
-"""Simulated seconds from the eviction of a pod until it is gone."""
-_STOPS = (JournalEvent.REBOOT, JournalEvent.POWER_OFF)
-_REMOVALS = (JournalEvent.RESET, JournalEvent.DELETED)
 
 
 @dataclass(frozen=True)
@@ -142,7 +141,7 @@ class ReplicatedStorage:
 
     def __init__(self, journal: Journal, clock: Clock, find: Callable[[str], MachineView | None]) -> None:
         self.layout: Callable[[], StorageLayout] = StorageLayout
-        self.rebuild_seconds = REBUILD
+        self.rebuild_seconds = _REBUILD
         self.nodes: dict[str, StorageNode] = {}
         self._journal, self._clock, self._find = journal, clock, find
         self.serials: dict[str, int] = {}
@@ -194,7 +193,7 @@ class ReplicatedStorage:
     def evict(self, hostname: str, system: str) -> None:
         """Delete a system's pod on a Node. The systems share the node's replicas, which stop with its last pod."""
         for name, node in self._nodes_named(hostname):
-            node.evicted.setdefault(system, self._clock.now() + TERMINATION if node.is_up else math.inf)
+            node.evicted.setdefault(system, self._clock.now() + _TERMINATION if node.is_up else math.inf)
             if node.started is not None and node.evicted.keys() >= self.layout().systems:
                 self._schedule(node, None)
                 self._stop_replicas(name, node)
@@ -261,7 +260,7 @@ class ReplicatedStorage:
     def _has_room_for_replicas(self, name: str) -> bool:
         """Return whether a machine's replicas can be built on its own disk, or else on a spare node."""
         usable = [other for other in self.nodes if self.longhorn_disks[other].is_usable]
-        return name in usable or len(usable) >= REPLICAS
+        return name in usable or len(usable) >= _REPLICAS
 
     def _on_joined(self, name: str) -> None:
         machine, layout, now = self._find(name), self.layout(), self._clock.now()
@@ -330,7 +329,7 @@ class ReplicatedStorage:
         has_zones = self.has_zones
         domains = {name: node.zone if has_zones else name for name, node in self.nodes.items()}
         unhealthy = sorted(name for name, node in self.nodes.items() if node.healthy_since is None)
-        replicas = min(REPLICAS, len(set(domains.values())))
+        replicas = min(_REPLICAS, len(set(domains.values())))
         healthy = max(replicas - len({domains[name] for name in unhealthy}), 0)
         before, self._redundancy = self._redundancy, (healthy, replicas)
         if before == self._redundancy or not self._enabled or not self.layout().systems:
@@ -341,4 +340,4 @@ class ReplicatedStorage:
 
 
 def _has_longhorn_volume(settings: Settings) -> bool:
-    return any((it.get("kind"), it.get("name")) == ("UserVolumeConfig", USER_VOLUME) for it in settings.documents)
+    return any((it.get("kind"), it.get("name")) == ("UserVolumeConfig", _USER_VOLUME) for it in settings.documents)

@@ -11,6 +11,21 @@ from talos_stacks.simulator.machine.hardware import PORTS, Hardware
 from talos_stacks.simulator.machine.links import vlan_name
 from talos_stacks.simulator.machine.settings import Settings
 
+_DEFAULTS = ("init_on_alloc=1", "slab_nomerge", "pti=on", "consoleblank=0", "printk.devkmsg=on")
+"""Part of DefaultArgs in pkg/machinery/kernel."""
+_METAL, _CLOUD = ("console=tty0",), ("console=tty1", "console=ttyS0", "net.ifnames=0")
+_OVERWRITTEN = {"console", "talos.platform"}
+_PRESERVED = (
+    *("siderolink.api", "talos.events.sink", "talos.logging.kernel", "talos.auditd.disabled"),
+    *("talos.dashboard.disabled", "net.ifnames", "module.sig_enforce"),
+)
+"""The arguments that Talos passes from the running kernel to the installer (internal/pkg/install/install.go)."""
+_NO_KEXEC = "kernel.kexec_load_disabled"
+_FIELD = r"(?:\[[^]]*\]|[^:]*)"
+_STATIC_ADDRESS = re.compile(rf"ip=(?P<address>{_FIELD})(?::{_FIELD}){{4}}:(?P<device>[^:]+)(?::.*)?")
+_VLAN = re.compile(r"vlan=(?:vlan|[^.:]*\.)(?P<id>\d+):(?P<parent>.+)")
+HALT_IF_INSTALLED = "talos.halt_if_installed=1"
+
 
 @dataclass(frozen=True)
 class BootEntry:
@@ -78,22 +93,6 @@ def image_schematic(image: str) -> str:
     """Return the schematic ID of an Image Factory installer, or an empty string for any other image."""
     reference = ImageRef.parse(image)
     return reference.name if len(reference.name) == 64 and reference.repository.count("/") > 1 else ""
-
-
-_DEFAULTS = ("init_on_alloc=1", "slab_nomerge", "pti=on", "consoleblank=0", "printk.devkmsg=on")
-"""Part of DefaultArgs in pkg/machinery/kernel."""
-_METAL, _CLOUD = ("console=tty0",), ("console=tty1", "console=ttyS0", "net.ifnames=0")
-_OVERWRITTEN = {"console", "talos.platform"}
-_PRESERVED = (
-    *("siderolink.api", "talos.events.sink", "talos.logging.kernel", "talos.auditd.disabled"),
-    *("talos.dashboard.disabled", "net.ifnames", "module.sig_enforce"),
-)
-"""The arguments that Talos passes from the running kernel to the installer (internal/pkg/install/install.go)."""
-_NO_KEXEC = "kernel.kexec_load_disabled"
-_FIELD = r"(?:\[[^]]*\]|[^:]*)"
-_STATIC_ADDRESS = re.compile(rf"ip=(?P<address>{_FIELD})(?::{_FIELD}){{4}}:(?P<device>[^:]+)(?::.*)?")
-_VLAN = re.compile(r"vlan=(?:vlan|[^.:]*\.)(?P<id>\d+):(?P<parent>.+)")
-HALT_IF_INSTALLED = "talos.halt_if_installed=1"
 
 
 def command_line(hardware: Hardware, extra: Sequence[str], *, is_iso: bool = False) -> tuple[str, ...]:

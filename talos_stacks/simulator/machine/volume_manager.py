@@ -30,7 +30,7 @@ class VolumeError(Exception):
     """A volume fails with this message."""
 
 
-def locate(volume: Volume, machine: MachineState) -> Partition | None:
+def _locate(volume: Volume, machine: MachineState) -> Partition | None:
     """Find a partition by its label, whatever the selector says (locate.go), and grow it if it is last (grow.go)."""
     partitions = machine.partitions
     if volume.type == DISK:
@@ -42,7 +42,7 @@ def locate(volume: Volume, machine: MachineState) -> Partition | None:
     return partition
 
 
-def create(volume: Volume, machine: MachineState) -> Partition:
+def _create(volume: Volume, machine: MachineState) -> Partition:
     """Create a partition on the first matching disk that can take it (locate.go)."""
     reasons, partitions = [], machine.partitions
     for disk in _candidates(volume, machine):
@@ -57,7 +57,7 @@ def create(volume: Volume, machine: MachineState) -> Partition:
     raise VolumeError(f"no disks matched for volume ({len(reasons)} matched selector): {counts}")
 
 
-def prepare(volume: Volume, partition: Partition) -> None:
+def _prepare(volume: Volume, partition: Partition) -> None:
     """Encrypt and format an empty partition. Existing contents must be of the right kind (encrypt.go, format.go)."""
     if volume.keys:
         if partition.format not in ("", "luks"):
@@ -156,18 +156,18 @@ class VolumeManager:
         machine = self._session.machine
         if volume.type in (DIRECTORY, EXTERNAL):
             return Status.READY
-        partition = locate(volume, machine)
+        partition = _locate(volume, machine)
         if not partition and volume.type == EXISTING:
             return Status.READY if not volume.is_system and DATA_DISKS in machine.hardware.assumes else Status.MISSING
         if not partition and not can_create:
             return Status.WAITING
-        partition = partition or create(volume, machine)
+        partition = partition or _create(volume, machine)
         status.location, status.size = partition.path, partition.size
         status.parent_location = partition.disk if partition.number else ""
         if not volume.is_system and machine.fault("volume-fails"):
             raise VolumeError("error probing disk: input/output error")
         if volume.id != "STATE" or not partition.format:  # STATE is opened before the configuration on it is read
-            prepare(volume, partition)
+            _prepare(volume, partition)
         status.filesystem = Status.Filesystem.Value(volume.filesystem.upper() or "NO_FILESYSTEM")
         if partition.is_encrypted:
             status.encryption_provider = Status.LUKS2

@@ -19,6 +19,11 @@ from talos_stacks.simulator.machine.links import KernelNetwork
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.views import NodeView
 
+_REMOTE = {4: "198.51.100.200", 6: "2001:db8:ffff::200"}
+"""The address of an operator whom no firewall rule locates."""
+_ON_LINK, _LEASED, _BLACKHOLE = "on-link", "leased", "blackhole"
+"""The next hops that are not an address."""
+
 
 def can_connect(source: NodeView, target: NodeView, port: int) -> bool:
     """Return whether the target's firewall accepts the source. The loopback and KubeSpan links are trusted."""
@@ -36,7 +41,7 @@ def accepts(settings: Settings, address: str, port: int) -> bool:
     return any(matches) if blocks else all(matches)
 
 
-def subnets(settings: Settings, port: int) -> list[IPv4Network | IPv6Network]:
+def _subnets(settings: Settings, port: int) -> list[IPv4Network | IPv6Network]:
     """Return the subnets that the rules for a port name."""
     entries = (entry for rule in _rules(settings, port) for entry in rule.get("ingress") or ())
     return [ip_network(entry["subnet"], strict=False) for entry in entries if entry.get("subnet")]
@@ -59,12 +64,6 @@ def _lists(rule: Document, key: str, address: str) -> bool:
 
 def _has_kubespan(settings: Settings) -> bool:
     return bool(section(section(settings.machine.get("network")).get("kubespan")).get("enabled"))
-
-
-_REMOTE = {4: "198.51.100.200", 6: "2001:db8:ffff::200"}
-"""The address of an operator whom no firewall rule locates."""
-_ON_LINK, _LEASED, _BLACKHOLE = "on-link", "leased", "blackhole"
-"""The next hops that are not an address."""
 
 
 def primary_address(hardware: Hardware, settings: Settings) -> str:
@@ -206,7 +205,7 @@ class Wiring:
     @cached_property
     def _sources(self) -> list[str]:
         """An address of each network outside the machine's subnet that a rule for the Talos API names."""
-        subnet, named = self._subnet, subnets(self._settings, TALOS_API_PORT)
+        subnet, named = self._subnet, _subnets(self._settings, TALOS_API_PORT)
         return [str(net[-1]) for net in named if net.version == subnet.version and net[-1] not in subnet]
 
     @cached_property

@@ -25,6 +25,20 @@ from talos_stacks.simulator.machine.storage import DISK_NAME, REACTION, PodState
 
 POD_REPLACEMENT = 10.0  # simulated seconds
 
+Object = dict[str, Any]
+REPORT_INTERVAL = 60.0
+"""Simulated seconds between status reports. This is Rook's default, and a bad case for the others."""
+_EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
+
+ROOK_API = "ceph.rook.io/v1"
+_OSD = "rook-ceph-osd"
+
+LONGHORN_API = "longhorn.io/v1beta2"
+_ATTACHED, _DETACHED = "data", "archive"
+
+POSTGRES_API = "postgresql.cnpg.io/v1"
+_CLUSTER = "postgres"
+
 
 class DaemonSetRollout:
     """The pods of one DaemonSet. They change only when its status is read."""
@@ -63,12 +77,6 @@ def _max_unavailable(spec: Mapping[str, Any], nodes: int) -> int:
     return math.ceil(nodes * int(limit.removesuffix("%")) / 100) if isinstance(limit, str) else int(limit)
 
 
-Object = dict[str, Any]
-REPORT_INTERVAL = 60.0
-"""Simulated seconds between status reports. This is Rook's default, and a bad case for the others."""
-_EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
-
-
 class Operator(ABC):
     """An operator's objects at one moment. Their status is late, like a real operator's. Pods are current."""
 
@@ -103,23 +111,23 @@ class Operator(ABC):
     ) -> Object:
         """Return a pod that needs a node's disk. It is pending while it cannot run there."""
         state = self._state(node)
-        metadata = {"uid": stable_id(name, state is PodState.PENDING), "labels": labels, "ownerReferences": [owner]}
+        metadata = {"uid": _stable_id(name, state is PodState.PENDING), "labels": labels, "ownerReferences": [owner]}
         if state is PodState.PENDING:
             return self._object(name, {}, {"phase": "Pending"}, **metadata)
         if state is PodState.TERMINATING:
-            metadata["deletionTimestamp"] = timestamp(self._now)
+            metadata["deletionTimestamp"] = _timestamp(self._now)
         status = {
             "phase": "Running",
-            "podIP": pod_ip(node.healthy_since or 0),
+            "podIP": _pod_ip(node.healthy_since or 0),
             "conditions": [condition("Ready", is_true=is_ready and state is PodState.RUNNING)],
-            "containerStatuses": [{"state": {"running": {"startedAt": timestamp(node.started or 0)}}}],
+            "containerStatuses": [{"state": {"running": {"startedAt": _timestamp(node.started or 0)}}}],
         }
         return self._object(name, {"nodeName": node.hostname}, status, **metadata)
 
 
 def controller(api_version: str, kind: str, name: str) -> Object:
     """Return the owner reference to a controller."""
-    return {"apiVersion": api_version, "kind": kind, "name": name, "uid": stable_id(kind, name), "controller": True}
+    return {"apiVersion": api_version, "kind": kind, "name": name, "uid": _stable_id(kind, name), "controller": True}
 
 
 def condition(kind: str, *, is_true: bool) -> Object:
@@ -127,17 +135,17 @@ def condition(kind: str, *, is_true: bool) -> Object:
     return {"type": kind, "status": str(is_true)}
 
 
-def stable_id(*parts: object) -> str:
+def _stable_id(*parts: object) -> str:
     """Return a UUID that depends only on the arguments."""
     return str(uuid.uuid5(uuid.NAMESPACE_OID, repr(parts)))
 
 
-def timestamp(moment: float) -> str:
+def _timestamp(moment: float) -> str:
     """Format a simulated time."""
     return f"{_EPOCH + timedelta(seconds=moment):%Y-%m-%dT%H:%M:%SZ}"
 
 
-def pod_ip(moment: float) -> str:
+def _pod_ip(moment: float) -> str:
     """Return an address that differs for pods of different ages."""
     return "10.244.{}.{}".format(*divmod(int(moment) % 65536, 256))
 
@@ -181,10 +189,6 @@ def _is_ready(pod: Object) -> bool:
     return condition("Ready", is_true=True) in pod["status"].get("conditions", ())
 
 
-ROOK_API = "ceph.rook.io/v1"
-_OSD = "rook-ceph-osd"
-
-
 class Rook(Operator):
     """The failure domain of its pools is the zone if there are several, and otherwise the host."""
 
@@ -192,7 +196,7 @@ class Rook(Operator):
 
     def clusters(self) -> Iterator[Object]:
         """Yield the CephCluster."""
-        ceph: Object = {"health": "HEALTH_OK", "lastChecked": timestamp(self._reported_at)}
+        ceph: Object = {"health": "HEALTH_OK", "lastChecked": _timestamp(self._reported_at)}
         if not self._is_healthy:
             details = {"PG_DEGRADED": {"severity": "HEALTH_WARN", "message": "Degraded data redundancy"}}
             ceph |= {"health": "HEALTH_WARN", "details": details}
@@ -201,7 +205,7 @@ class Rook(Operator):
     def pods(self) -> Iterator[Object]:
         """Yield the OSDs. One is ready long before its placement groups are clean."""
         for name, node in self._storage.nodes.items():
-            number, suffix = self._storage.serials[name] - 1, stable_id(name)
+            number, suffix = self._storage.serials[name] - 1, _stable_id(name)
             labels = {"app": _OSD, "osd": str(number), "topology-location-host": node.hostname}
             if node.zone:
                 labels["topology-location-zone"] = node.zone
@@ -230,10 +234,6 @@ class Rook(Operator):
     def _budget(self, name: str, unavailable: int, selector: Object) -> Object:
         owner = controller(ROOK_API, "CephCluster", "rook-ceph")
         return self._object(name, {"maxUnavailable": unavailable, "selector": selector}, {}, ownerReferences=[owner])
-
-
-LONGHORN_API = "longhorn.io/v1beta2"
-_ATTACHED, _DETACHED = "data", "archive"
 
 
 class Longhorn(Operator):
@@ -311,7 +311,7 @@ class Longhorn(Operator):
         )
 
     def _replica(self, volume: str, machine: str, since: float | None, status: Object) -> Object:
-        node, healthy_at = self._storage.nodes.get(machine), "" if since is None else timestamp(since)
+        node, healthy_at = self._storage.nodes.get(machine), "" if since is None else _timestamp(since)
         spec = {
             "volumeName": volume,
             "nodeID": node.hostname if node else machine,
@@ -324,11 +324,11 @@ class Longhorn(Operator):
         return self._object(f"{volume}-r-{machine}", spec, status)
 
     def _disk(self, machine: str, moment: float) -> str:
-        return stable_id(machine, self._storage.count_erasures(machine, moment))
+        return _stable_id(machine, self._storage.count_erasures(machine, moment))
 
 
 def _instance_manager(machine: str) -> str:
-    return f"instance-manager-{stable_id(machine).replace('-', '')}"
+    return f"instance-manager-{_stable_id(machine).replace('-', '')}"
 
 
 def _labels(node: StorageNode) -> dict[str, str]:
@@ -341,8 +341,6 @@ def _labels(node: StorageNode) -> dict[str, str]:
     }
 
 
-POSTGRES_API = "postgresql.cnpg.io/v1"
-_CLUSTER = "postgres"
 _OWNER = controller(POSTGRES_API, "Cluster", _CLUSTER)
 
 
@@ -366,7 +364,7 @@ class CloudNativePG(Operator):
             "currentPrimary": primary,
             "targetPrimary": primary,
             "instancesReportedState": {
-                name: {"isPrimary": name == primary, "ip": pod_ip(since)} for name, since in reported.items()
+                name: {"isPrimary": name == primary, "ip": _pod_ip(since)} for name, since in reported.items()
             },
         }
         yield self._object(_CLUSTER, {"instances": len(self._snapshot)}, status)

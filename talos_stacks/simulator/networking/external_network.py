@@ -18,6 +18,8 @@ from talos_stacks.topology.node_ranges import mapping
 
 _OWN_NETWORK = "/proc/self/ns/net"
 
+ANY_CLIENT = IPv4Address("198.51.100.7")
+
 
 def create_namespace(addresses: Collection[str] = ()) -> int:
     """Create the namespace without entering it, and return its file descriptor. The process must have one thread.
@@ -68,9 +70,6 @@ def _restore_network() -> Iterator[None]:
     finally:
         call_libc("setns", original, CLONE_NEWNET)
         os.close(original)
-
-
-ANY_CLIENT = IPv4Address("198.51.100.7")
 
 
 def workstation_address(stack: StackFile) -> IPv4Address:

@@ -22,11 +22,23 @@ from pathlib import Path
 
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 0x1
 RTM_NEWROUTE, RTM_DELROUTE, NLM_F_REQUEST_WITH_ACK, NLM_F_CREATE = 24, 25, 0x1 | 0x4, 0x400
-RTN_UNREACHABLE = 7
+_RTN_UNREACHABLE = 7
 RT_TABLE_LOCAL, RTPROT_STATIC, RT_SCOPE_HOST, RTN_LOCAL, RTA_DST, RTA_OIF = 255, 4, 254, 2, 1, 4
 
-NONLOCAL_BIND = Path("/proc/sys/net/ipv6/ip_nonlocal_bind")
+_NONLOCAL_BIND = Path("/proc/sys/net/ipv6/ip_nonlocal_bind")
 """Binding an IPv6 address needs this setting in addition to the local route."""
+
+CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x00020000, 0x10000000, 0x40000000
+MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
+_LOOPBACK = ip_network("127.0.0.0/8")
+
+_BLOCKING_SYSCTLS = {
+    "kernel/unprivileged_userns_clone": ("0", "sysctl -w kernel.unprivileged_userns_clone=1"),
+    "kernel/apparmor_restrict_unprivileged_userns": ("1", "sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"),
+    "user/max_user_namespaces": ("0", "sysctl -w user.max_user_namespaces=10000"),
+    "user/max_net_namespaces": ("0", "sysctl -w user.max_net_namespaces=10000"),
+}
+"""Sysctls that forbid namespaces, each with the blocking value and the command that changes it."""
 
 
 def can_listen(address: str, port: int = 0) -> bool:
@@ -55,7 +67,7 @@ def make_all_addresses_local() -> None:
     """Make every IP address local, so that it can be bound and reached. IPv6 is skipped where it is unavailable."""
     _add_local_route(socket.AF_INET)
     with contextlib.suppress(OSError):
-        NONLOCAL_BIND.write_text("1", encoding="utf-8")
+        _NONLOCAL_BIND.write_text("1", encoding="utf-8")
         _add_local_route(socket.AF_INET6)
 
 
@@ -63,7 +75,7 @@ def make_address_local(address: str) -> None:
     """Make one IP address local."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     if family == socket.AF_INET6:
-        NONLOCAL_BIND.write_text("1", encoding="utf-8")
+        _NONLOCAL_BIND.write_text("1", encoding="utf-8")
     _add_local_route(family, socket.inet_pton(family, address))
 
 
@@ -72,7 +84,7 @@ def without_route(address: str) -> Iterator[None]:
     """Let connections to an IP address fail with "no route to host" during the block. It cannot be bound meanwhile."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     packed = socket.inet_pton(family, address)
-    route = struct.pack("8BI", family, 8 * len(packed), 0, 0, RT_TABLE_LOCAL, RTPROT_STATIC, 0, RTN_UNREACHABLE, 0)
+    route = struct.pack("8BI", family, 8 * len(packed), 0, 0, RT_TABLE_LOCAL, RTPROT_STATIC, 0, _RTN_UNREACHABLE, 0)
     body = route + struct.pack("HH", 4 + len(packed), RTA_DST) + packed
     _send_to_kernel(RTM_NEWROUTE, NLM_F_CREATE, body)
     try:
@@ -101,19 +113,6 @@ def _send_to_kernel(kind: int, flags: int, body: bytes) -> None:
         raise OSError(-code, os.strerror(-code), "route")
 
 
-CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x00020000, 0x10000000, 0x40000000
-MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
-LOOPBACK = ip_network("127.0.0.0/8")
-
-_BLOCKING_SYSCTLS = {
-    "kernel/unprivileged_userns_clone": ("0", "sysctl -w kernel.unprivileged_userns_clone=1"),
-    "kernel/apparmor_restrict_unprivileged_userns": ("1", "sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"),
-    "user/max_user_namespaces": ("0", "sysctl -w user.max_user_namespaces=10000"),
-    "user/max_net_namespaces": ("0", "sysctl -w user.max_net_namespaces=10000"),
-}
-"""Sysctls that forbid namespaces, each with the blocking value and the command that changes it."""
-
-
 class NamespaceError(Exception):
     """A namespace cannot be created or entered."""
 
@@ -136,7 +135,7 @@ def unavailable_reason() -> str | None:
 
 def needs_namespace(addresses: Sequence[IPv4Address | IPv6Address]) -> list[IPv4Address | IPv6Address]:
     """Return the addresses that are only reachable in a namespace: those outside 127.0.0.0/8."""
-    return [address for address in addresses if address not in LOOPBACK]
+    return [address for address in addresses if address not in _LOOPBACK]
 
 
 def isolate(files: Mapping[Path, Path]) -> None:

@@ -35,6 +35,10 @@ _MARKS: dict[str, tuple[str, str]] = {
 _MARGIN = 15.0
 """How long the first and the last state are drawn, in simulated seconds."""
 
+_REVISION = "TARGET"
+"""The environment variable with the Git revision to compare against, if the caller passes none."""
+_COMMIT = re.compile(r"^([0-9a-f]{7})[0-9a-f]{33,}$")
+
 
 def build_lanes(entries: Sequence[Entry], start: int = 0) -> tuple[Lane, ...]:
     """Return the lanes from the entry number ``start`` on. Machines are in the order in which they were changed.
@@ -121,11 +125,6 @@ def _spans(changes: Sequence[tuple[float, str, str]], window: tuple[float, float
     return tuple(span for span in cut() if span.end > span.start)
 
 
-REVISION = "TARGET"
-"""The environment variable with the Git revision to compare against, if the caller passes none."""
-_COMMIT = re.compile(r"^([0-9a-f]{7})[0-9a-f]{33,}$")
-
-
 def report_path(stack: StackFile) -> Path:
     """Return the path of a stack's report."""
     return stack.path.parent / "out" / f"rehearsal-{stack.name}.html"
@@ -151,7 +150,7 @@ class RehearsalInputs:
     def of(cls, stack: StackFile, revision: str | None = None) -> "RehearsalInputs":
         """Start ``talos-stacks draw``, and ``diff`` if there is a revision. Both read the files immediately."""
         if revision is None:
-            revision = os.environ.get(REVISION) or "HEAD"
+            revision = os.environ.get(_REVISION) or "HEAD"
         executor = ThreadPoolExecutor()
         drawing = executor.submit(_run_command, stack, "draw")
         diff = executor.submit(_run_command, stack, "diff", "--from-rev", revision) if revision else None

@@ -11,6 +11,9 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.rehearsal.replay import Gap, History, MachineHistory, State
 from talos_stacks.state.erasures import Descriptions
 
+INTERRUPTED = "interrupted"
+"""The cause of a failure after Ctrl-C."""
+
 
 class Kind(StrEnum):
     """What a rehearsal has tried."""
@@ -63,10 +66,6 @@ class Outcome:
     """The limits of this rehearsal, and the warnings of the working tree's update."""
     erasures: Descriptions = ()
     """What the preview of the change has listed."""
-
-
-INTERRUPTED = "interrupted"
-"""The cause of a failure after Ctrl-C."""
 
 
 def headline(outcome: Outcome, history: History) -> str:

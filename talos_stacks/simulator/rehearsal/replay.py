@@ -51,6 +51,19 @@ _ENDS_DRAIN = frozenset(
 )
 """The events after which a cordoned Node counts as drained. A drain that fails is followed by none of them."""
 
+_API_SERVER_STOPS = frozenset(
+    {
+        JournalEvent.REBOOT,
+        JournalEvent.POWER_OFF,
+        JournalEvent.DELETED,
+        JournalEvent.ETCD_DOWN,
+        JournalEvent.WIPED,
+        JournalEvent.APISERVER_RESTART,
+    }
+)
+
+__all__ = ["Gap", "History", "MachineHistory", "Quorum", "State"]
+
 
 class State(StrEnum):
     """What a machine is doing."""
@@ -228,18 +241,6 @@ class MachineHistory:
                 self.has_new_image = True
             case JournalEvent.RESET | JournalEvent.DELETED:
                 self.software, self.has_left = replace(self.software, is_member=False), True
-
-
-_API_SERVER_STOPS = frozenset(
-    {
-        JournalEvent.REBOOT,
-        JournalEvent.POWER_OFF,
-        JournalEvent.DELETED,
-        JournalEvent.ETCD_DOWN,
-        JournalEvent.WIPED,
-        JournalEvent.APISERVER_RESTART,
-    }
-)
 
 
 @dataclass(frozen=True)
@@ -420,6 +421,3 @@ class History:
             for (start, is_available), (end, following) in changes
             if not is_available and (following is None or end > max(start, first))
         ]
-
-
-__all__ = ["Gap", "History", "MachineHistory", "Quorum", "State"]

@@ -24,10 +24,12 @@ from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome
 from talos_stacks.simulator.rehearsal.replay import History
 from talos_stacks.simulator.run import Run
 
-CREDENTIALS = ("kubeconfig", "talosconfig")
+_CREDENTIALS = ("kubeconfig", "talosconfig")
 """The stack outputs that are written to files in the lab's folder."""
-CLIENTS = ("talosctl", "kubectl")
+_CLIENTS = ("talosctl", "kubectl")
 """The clients that use those files."""
+
+_POLL_SECONDS = 0.1
 
 
 def write_credentials(run: Run) -> list[Path]:
@@ -36,7 +38,7 @@ def write_credentials(run: Run) -> list[Path]:
     result = Launch(command, run.environment()).capture()
     outputs = json.loads(result.stdout) if result.returncode == 0 else {}
     written = []
-    for name in CREDENTIALS:
+    for name in _CREDENTIALS:
         if isinstance(outputs.get(name), str):
             replace_file(run.folder / name, outputs[name], mode=PRIVATE)  # a client may be reading
             written.append(run.folder / name)
@@ -59,7 +61,7 @@ def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str
         paragraphs = [
             [_table(machines)] if machines else [],
             [colorize(wrap(printable(narrative.headline(outcome, history)), hanging=0), "bold"), *figures],
-            _format_files({name: run.folder / name for name in CREDENTIALS} | files),
+            _format_files({name: run.folder / name for name in _CREDENTIALS} | files),
             _format_next_steps(run, outcome, has_machines=bool(machines)),
         ]
     paragraphs.insert(0, format_erasures({"": outcome.erasures}))
@@ -142,14 +144,14 @@ def _format_next_steps(run: Run, outcome: Outcome, *, has_machines: bool) -> lis
         "  # stop the lab",
         f"  {lab} down {stack}",
     ]
-    if has_machines and (missing := [name for name in CLIENTS if name not in available_commands()]):
+    if has_machines and (missing := [name for name in _CLIENTS if name not in available_commands()]):
         lines += ["", f"To use the credentials above, install {join_names(missing)}."]
     return lines
 
 
 def available_commands() -> list[str]:
     """Return the commands that are available in the lab's shell. The lab itself provides the first two."""
-    return ["pulumi", "talos-stacks", *filter(shutil.which, CLIENTS)]
+    return ["pulumi", "talos-stacks", *filter(shutil.which, _CLIENTS)]
 
 
 def format_status(run: Run, status: Mapping[str, Any]) -> str:
@@ -201,9 +203,6 @@ def _violation(entry: Mapping[str, Any]) -> str:
     return f"{entry.get('at', '')} {entry.get('machine', '')} {entry.get('invariant', '')} {detail}".strip()
 
 
-_POLL_SECONDS = 0.1
-
-
 @contextmanager
 def current_credentials(run: Run) -> Iterator[None]:
     """Write the credentials of each update that ended before the block, or that ends in it."""
@@ -233,5 +232,5 @@ def current_credentials(run: Run) -> Iterator[None]:
 
 
 def _written_at(run: Run) -> float:
-    paths = (run.folder / name for name in CREDENTIALS)
+    paths = (run.folder / name for name in _CREDENTIALS)
     return min(path.stat().st_mtime if path.exists() else 0.0 for path in paths)

@@ -30,6 +30,10 @@ from talos_stacks.state.erasures import Descriptions
 
 _POLL = 0.25  # seconds
 
+Promise = Sequence[Mapping[str, Any]]
+"""The key ``plan`` of ``talos-stacks preview --output json``."""
+_NOUNS = {"drains": "drain", "reboots": "reboot", "erases": "erasure"}
+
 
 def simulator_failure(run: Run) -> Failure | None:
     """Return the failure of a lab whose simulator has had a defect or has crashed."""
@@ -52,7 +56,7 @@ def first_defect(entries: Iterable[journal.Entry]) -> str:
 
 
 @contextlib.contextmanager
-def killing_on_failure(run: Run) -> Iterator[None]:
+def _killing_on_failure(run: Run) -> Iterator[None]:
     """Kill the commands that the block runs in the lab, once the simulator has failed.
 
     A canceled Pulumi would wait for its steps, and report their errors. The state of such a lab is not used again.
@@ -79,11 +83,6 @@ def killing_on_failure(run: Run) -> Iterator[None]:
 def _has_exited(run: Run) -> bool:
     pid = run.settings().get("pid")
     return bool(pid and not lifecycle.is_simulator(pid) and lifecycle.crash_reason(run))
-
-
-Promise = Sequence[Mapping[str, Any]]
-"""The key ``plan`` of ``talos-stacks preview --output json``."""
-_NOUNS = {"drains": "drain", "reboots": "reboot", "erases": "erasure"}
 
 
 def broken_promises(
@@ -179,7 +178,7 @@ def deploy(
     for layer in stack.deploy_order:
         launch = Launch(wrap_command(run, ("pulumi", "up", "--stack", layer.name)), environment)
         title = f"==> updating {layer.name}: {subject}"
-        with killing_on_failure(run):
+        with _killing_on_failure(run):
             plan = _preview_plan(run, stack, on_erasures) if layer is stack and not is_base else None
             start = len(journal.read(run.journal))
             result = run_update(launch, title, run.engine_log, verbose=verbose, brief=is_base)

@@ -15,6 +15,10 @@ from talos_stacks.topology.types import AnyNetwork
 
 _ADDRESS_LABELS = {"vip": "the VIP", "gateway": "the gateway", "loadBalancers": "the load balancer"}
 
+_RESERVED_NAMES = {"lo", "kubespan", "siderolink", "cni0", "flannel.1", "kube-ipvs0", "cilium_host", "cilium_net"}
+_KERNEL_NAME = r"(eth|en[opsx]|ib|wl[ops])[0-9a-f]\w*"
+"""The names that the kernel gives to physical ports."""
+
 
 def check_endpoint_present(topology: Topology) -> Iterator[Finding]:
     """Require an endpoint or a VIP when there are several control plane nodes."""
@@ -274,11 +278,6 @@ def _default_note(key: str | int, network: AnyNetwork) -> str:
 
 def _alternatives(networks: tuple[AnyNetwork, ...]) -> str:
     return " or ".join(str(network) for network in networks)
-
-
-_RESERVED_NAMES = {"lo", "kubespan", "siderolink", "cni0", "flannel.1", "kube-ipvs0", "cilium_host", "cilium_net"}
-_KERNEL_NAME = r"(eth|en[opsx]|ib|wl[ops])[0-9a-f]\w*"
-"""The names that the kernel gives to physical ports."""
 
 
 def check_custom_links(topology: Topology) -> Iterator[Finding]:

@@ -10,6 +10,10 @@ from talos_stacks.topology.manifests import BUILT_IN_NAMESPACES, INSTALLERS, SEC
 from talos_stacks.topology.network import path_of
 from talos_stacks.topology.topology import Topology
 
+_ENDPOINTS = ("remoteAccess", "talosEndpoints")
+
+_KEY = "talosAccess"
+
 
 def check_secrets_source(topology: Topology) -> Iterator[Finding]:
     """Require machine secrets to be either generated or imported.
@@ -177,9 +181,6 @@ def check_mirror_path_v2(topology: Topology) -> Iterator[Finding]:
                     yield Finding.at((*loc, "registryMirrors", registry, index), mirror, message, hint)
 
 
-_ENDPOINTS = ("remoteAccess", "talosEndpoints")
-
-
 def check_talos_endpoints(topology: Topology) -> Iterator[Finding]:
     """Reject a Talos endpoint that is a worker, a retiring node or the VIP."""
     problems = dict.fromkeys(topology.network.vips, "is the VIP, which is gone when etcd needs a repair")
@@ -204,9 +205,6 @@ def check_no_other_route(topology: Topology) -> Iterator[Finding]:
     elif first and topology.kubeadm:
         hint = "remove remoteAccess until the migration is finished, and run from a host that reaches every machine"
         yield Finding.at(path, str(first), "does not lead to the machines of the kubeadm cluster", hint)
-
-
-_KEY = "talosAccess"
 
 
 def check_groups_claim(topology: Topology) -> Iterator[Finding]:

@@ -15,6 +15,16 @@ from talos_stacks.topology.rules.network import node_addresses
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyAddress, AnyNetwork
 
+# kube-apiserver rejects service ranges with more than 20 host bits, or with fewer than eight addresses.
+_SERVICE_BITS = range(3, 21)
+
+_CLASS_E = IPv4Network("240.0.0.0/4")
+"""A reserved range that Linux routes like any other."""
+_LAST_WITH_BITMAP_ALLOCATOR = 33
+"""The last Kubernetes minor version that limits a service subnet to 2^20 addresses by default."""
+_IMPORTED_SERVICE_BITS = range(3, 65)
+"""The numbers of host bits that later versions accept."""
+
 
 def check_primary_family(topology: Topology) -> Iterator[Finding]:
     """Require one primary IP family, because kube-apiserver's address must match the first service subnet's family."""
@@ -85,10 +95,6 @@ def check_second_vip(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("network", "vip"), topology.network.vips[1], message, hint)
 
 
-# kube-apiserver rejects service ranges with more than 20 host bits, or with fewer than eight addresses.
-_SERVICE_BITS = range(3, 21)
-
-
 def check_pod_families_on_nodes(topology: Topology) -> Iterator[Finding]:
     """Warn about a pod subnet of an IP family that nodes lack, because pod traffic crosses the node addresses."""
     if any(len(node.addresses) > 1 for node in topology.nodes):
@@ -138,14 +144,6 @@ def check_service_subnet_size(topology: Topology) -> Iterator[Finding]:
             hint = f"use a prefix length from /{shortest} to /{longest}"
             loc: Path = ("network", "serviceSubnets", index)
             yield Finding.at(loc, subnet, f"is too {size} for kube-apiserver", hint)
-
-
-_CLASS_E = IPv4Network("240.0.0.0/4")
-"""A reserved range that Linux routes like any other."""
-_LAST_WITH_BITMAP_ALLOCATOR = 33
-"""The last Kubernetes minor version that limits a service subnet to 2^20 addresses by default."""
-_IMPORTED_SERVICE_BITS = range(3, 65)
-"""The numbers of host bits that later versions accept."""
 
 
 def is_only_class_e(topology: Topology) -> bool:

@@ -26,6 +26,8 @@ from talos_stacks.topology.stackfile.syntax import (
 
 _NOT_ASCII = re.compile(r"[^ -~]")
 
+Values = Mapping[str, Any]
+
 
 @dataclass(frozen=True)
 class StackDocument:
@@ -98,9 +100,6 @@ class StackDocument:
 def _scalar(value: object) -> str:
     """Format a scalar as JSON, but without its surrogate pairs, which YAML does not have."""
     return _NOT_ASCII.sub(lambda match: f"\\U{ord(match[0]):08x}", json.dumps(value, ensure_ascii=False))
-
-
-Values = Mapping[str, Any]
 
 
 def edit_cluster(file: str, content: bytes, cluster: Values, read: FileReader) -> bytes:

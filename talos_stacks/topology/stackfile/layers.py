@@ -26,8 +26,8 @@ from talos_stacks.topology.stackfile.syntax import (
     yaml_errors,
 )
 
-MAX_FILES = 32
-MAX_LEVELS = 8
+_MAX_FILES = 32
+_MAX_LEVELS = 8
 _FORM_HINT = f"a shared file has only the keys below {PROJECT}:cluster, such as versions, without indentation"
 _ENCRYPTED_HINT = (
     "each stack has its own key, so run `talos-stacks pulumi config set --secret KEY` for each stack, and use the value"
@@ -36,6 +36,8 @@ _ENCRYPTED_HINT = (
 
 FileReader: TypeAlias = Callable[[str], bytes]
 """Returns the content of a path in the project, or raises SharedFileError."""
+
+_UNSET = object()
 
 
 @dataclass(frozen=True)
@@ -54,7 +56,7 @@ class Layer:
         return Finding(Location(self.file, self.lines.get(path), path), message, hint)
 
 
-def read_layers(own: Layer, read: FileReader) -> tuple[Layer, ...]:
+def _read_layers(own: Layer, read: FileReader) -> tuple[Layer, ...]:
     """Return the shared files of a cluster, each once and after those that it extends. Raises StackFileError."""
     search = _Search(read)
     search.visit(own, ())
@@ -74,7 +76,7 @@ class _Search:
 
     def visit(self, layer: Layer, chain: tuple[str, ...]) -> None:
         for path, written in _references(layer):
-            if self.is_over_limit or len(self.errors) > MAX_FILES:
+            if self.is_over_limit or len(self.errors) > _MAX_FILES:
                 return
             try:
                 self._add(normalize_name(written), chain)
@@ -90,8 +92,8 @@ class _Search:
         if name in self.names:
             return
         self.names.add(name)
-        self._limit(len(chain) + 1, MAX_LEVELS, "levels of shared files", "list the files side by side")
-        self._limit(len(self.names), MAX_FILES, "shared files for a stack", "combine some of them")
+        self._limit(len(chain) + 1, _MAX_LEVELS, "levels of shared files", "list the files side by side")
+        self._limit(len(self.names), _MAX_FILES, "shared files for a stack", "combine some of them")
         content = self.read(name)
         self._limit(len(content), MAX_BYTES, "bytes for a shared file", "move large content to patches/")
         layer = parse_layer(name, content)
@@ -164,9 +166,6 @@ class ValueOrigins:
         return self.locate(finding) if self.inherited else finding
 
 
-_UNSET = object()
-
-
 @dataclass(frozen=True)
 class MergedCluster:
     """A cluster as one stack file without ``extends`` would have it."""
@@ -198,7 +197,7 @@ def merge_cluster(own: Layer, read: FileReader) -> MergedCluster:
     """Apply a cluster's own settings on top of its shared files. Raises StackFileError."""
     if not has_extends(own.values):
         return MergedCluster(own.values, ValueOrigins(own.file, own.lines))
-    shared = read_layers(own, read)
+    shared = _read_layers(own, read)
     merged: dict[str, Any] = reduce(_merge, (layer.values for layer in (*shared, own)), {})
     del merged[EXTENDS]
     last = {path: layer for layer in (*shared, own) for path, _ in walk(layer.values)}

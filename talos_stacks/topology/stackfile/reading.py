@@ -32,39 +32,13 @@ from talos_stacks.topology.stackfile.syntax import (
     yaml_errors,
 )
 
-PROJECT_FILE = "Pulumi.yaml"
+_PROJECT_FILE = "Pulumi.yaml"
 _DECLARATION = frozenset(("type", "description", "secret", "items"))
 _CLUSTER_HINT = (
     "move the settings to a file such as shared/base.yaml, and name it with `extends` in each stack's cluster; see"
     " docs/reference/extends.md"
 )
 _FOUNDATION_HINT = "move the settings to the stack file; only a cluster can share settings, with `extends`"
-
-
-def find_ignored_settings(root: Entry, stack: Mapping[str, Any], is_read: Callable[[str], bool]) -> Iterator[Finding]:
-    """Yield the settings of a project file that do not reach a stack with the config ``stack``. Raises ConfigError.
-
-    ``is_read`` returns whether a patch or the user's own program reads a config key.
-    """
-    config = root.get("config")
-    known = cluster_keys(stack["cluster"]).keys if "cluster" in stack else {}
-    for entry in (*root.keys, *(config.keys if config else ())):
-        written = str(entry.path[-1])
-        key = short_key(written).partition(".")[0]
-        is_declaration = bool(entry.keys) and all(child.path[-1] in _DECLARATION for child in entry.keys)
-        if is_declaration or entry.path == ("name",):
-            continue
-        if key in PARTS:
-            is_ignored = key in stack
-        else:
-            value = entry.get("value") or entry.get("default") or entry
-            is_setting = key in known and ("." in written or known[key].resembles(Reader().value(value)))
-            is_ignored = is_setting and not is_read(short_key(written))
-        if is_ignored:
-            message = "has no effect, because Pulumi does not merge it into a stack's settings"
-            hint = _FOUNDATION_HINT if key == "foundation" else _CLUSTER_HINT
-            yield Finding(Location(PROJECT_FILE, entry.line, (written,)), message, hint)
-
 
 CLUSTER = f"{PROJECT}:cluster"
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
@@ -162,8 +136,8 @@ def settings_files(name: str, folder: Path) -> tuple[Path, ...]:
 def project_file_errors(folder: Path, config: Mapping[str, Any]) -> list[Finding]:
     """Report the settings in Pulumi.yaml that have no effect on a stack with this config."""
     try:
-        root, _ = parse_root(PROJECT_FILE, limits.read_bytes(folder / PROJECT_FILE))
-        return list(find_ignored_settings(root, config, partial(reads_config_key, folder)))
+        root, _ = parse_root(_PROJECT_FILE, limits.read_bytes(folder / _PROJECT_FILE))
+        return list(_find_ignored_settings(root, config, partial(reads_config_key, folder)))
     except (OSError, ConfigError, StackFileError):  # an inline program needs no such file, and Pulumi validates it
         return []
 
@@ -245,3 +219,28 @@ def missing_cluster_error(written: StackFileContents) -> StackFileError:
     typo = nearest(CLUSTER, lines)
     hint = f"rename the unused key {typo} to {CLUSTER}" if typo else "add it, with the topology below it"
     return StackFileError(written.path.name, lines.get(typo), f"has no key {CLUSTER}", hint)
+
+
+def _find_ignored_settings(root: Entry, stack: Mapping[str, Any], is_read: Callable[[str], bool]) -> Iterator[Finding]:
+    """Yield the settings of a project file that do not reach a stack with the config ``stack``. Raises ConfigError.
+
+    ``is_read`` returns whether a patch or the user's own program reads a config key.
+    """
+    config = root.get("config")
+    known = cluster_keys(stack["cluster"]).keys if "cluster" in stack else {}
+    for entry in (*root.keys, *(config.keys if config else ())):
+        written = str(entry.path[-1])
+        key = short_key(written).partition(".")[0]
+        is_declaration = bool(entry.keys) and all(child.path[-1] in _DECLARATION for child in entry.keys)
+        if is_declaration or entry.path == ("name",):
+            continue
+        if key in PARTS:
+            is_ignored = key in stack
+        else:
+            value = entry.get("value") or entry.get("default") or entry
+            is_setting = key in known and ("." in written or known[key].resembles(Reader().value(value)))
+            is_ignored = is_setting and not is_read(short_key(written))
+        if is_ignored:
+            message = "has no effect, because Pulumi does not merge it into a stack's settings"
+            hint = _FOUNDATION_HINT if key == "foundation" else _CLUSTER_HINT
+            yield Finding(Location(_PROJECT_FILE, entry.line, (written,)), message, hint)

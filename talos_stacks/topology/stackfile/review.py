@@ -17,6 +17,8 @@ from talos_stacks.project import PROJECT
 from talos_stacks.topology.stackfile.document import StackDocument
 from talos_stacks.topology.stackfile.syntax import PARTS
 
+REVIEW_HINT = "merge this change separately; see docs/how-to/ci.md#what-a-pull-request-can-access"
+
 
 class Permission(Enum):
     """What a pull request may do to a key and to everything below it."""
@@ -148,9 +150,6 @@ _FOUNDATION = _keys(
 )
 POLICIES: Mapping[str, Policy] = {"cluster": _CLUSTER, "foundation": _FOUNDATION}
 """The policy of each config key. All other config keys, and all top-level keys but ``config``, need review."""
-
-
-REVIEW_HINT = "merge this change separately; see docs/how-to/ci.md#what-a-pull-request-can-access"
 
 
 @dataclass(frozen=True)

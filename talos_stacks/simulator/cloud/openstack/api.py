@@ -36,16 +36,6 @@ from talos_stacks.simulator.stackfile import StackFile, read
 if TYPE_CHECKING:
     from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 
-
-def handle_image(change: Transaction, method: str, path: str, _: Any) -> Response:
-    """Show an image."""
-    image = path.removeprefix("v2/images/")
-    with change() as inventory:
-        if method != "GET" or get(inventory, image, "kind") != "image":
-            return Response(HTTPStatus.NOT_FOUND)
-        return Response.of({"id": image, **(get(inventory, image, "state", "properties") or {})})
-
-
 _VERSIONS = {"compute": "/v2.1"}
 """The version suffix of a service's URL in the catalog."""
 _USER_FIELDS = {"name", "domain", "password"}
@@ -117,7 +107,7 @@ def build_services(
         "block-storage": BootVolumes(change, resized).answer,
         "network": partial(handle_network, change),
         "load-balancer": partial(handle_load_balancer, change),
-        "image": partial(handle_image, change),
+        "image": partial(_handle_image, change),
     }
 
 
@@ -173,3 +163,12 @@ def _is_complete(auth: Mapping[str, Any]) -> bool:
     user = (identity.get("password") or {}).get("user") or {}
     scoped = set((auth.get("scope") or {}).get("project") or {}) == {"name", "domain"}
     return identity.get("methods") == ["password"] and set(user) == _USER_FIELDS and bool(user["password"]) and scoped
+
+
+def _handle_image(change: Transaction, method: str, path: str, _: Any) -> Response:
+    """Show an image."""
+    image = path.removeprefix("v2/images/")
+    with change() as inventory:
+        if method != "GET" or get(inventory, image, "kind") != "image":
+            return Response(HTTPStatus.NOT_FOUND)
+        return Response.of({"id": image, **(get(inventory, image, "state", "properties") or {})})

@@ -13,16 +13,12 @@ from talos_stacks.simulator.fake_providers.openstack.server import boot_volume_s
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.http import Response
 
-BOOT_VOLUME = "boot-"
+_BOOT_VOLUME = "boot-"
 """Precedes a server's id in that of its boot volume."""
 _GROUPS = "v2.1/os-server-groups/"
 
-
-def handle_limits(method: str, path: str, _: Any) -> Response:
-    """Show the limits of Nova or Cinder. There are none: only the fake provider enforces ``LAB_OPENSTACK_LIMITS``."""
-    if (method, path.rpartition("/")[2]) == ("GET", "limits"):
-        return Response.of({"limits": {"rate": [], "absolute": {}}})
-    return _error(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")
+Resized = Callable[[str], Awaitable[None]]
+"""Shows the server with this id its new disks."""
 
 
 class ServerMachine(Protocol):
@@ -60,7 +56,7 @@ class Compute:
         if (method, path) == ("GET", "v2.1/flavors/detail"):
             return Response.of({"flavors": []})
         if path == "v2.1/limits":
-            return handle_limits(method, path, body)
+            return _handle_limits(method, path, body)
         if method == "GET" and path.startswith(_GROUPS):
             return self._show_group(path.removeprefix(_GROUPS))
         server_id, _, action = path.removeprefix("v2.1/servers/").partition("/")
@@ -85,7 +81,7 @@ class Compute:
                 (item.get("device"), item["uses"][1]) for item in dependents(inventory, server_id, "attachment")
             ]
             if boot_volume_size(server_id, inventory):
-                attached.append(("/dev/vda", BOOT_VOLUME + server_id))
+                attached.append(("/dev/vda", _BOOT_VOLUME + server_id))
         return Response.of({"volumeAttachments": [{"device": device, "volumeId": key} for device, key in attached]})
 
     def _answer_server(self, method: str, server_id: str, action: str, body: Any) -> Response:
@@ -189,10 +185,6 @@ def _error(status: HTTPStatus, kind: str, message: str) -> Response:
     return Response.of({kind: {"code": int(status), "message": message}}, status)
 
 
-Resized = Callable[[str], Awaitable[None]]
-"""Shows the server with this id its new disks."""
-
-
 class BootVolumes:
     """Handles block storage requests. A volume is extending until its server has the new size."""
 
@@ -203,9 +195,9 @@ class BootVolumes:
 
     def answer(self, method: str, path: str, body: Any) -> Response:
         """Show a boot volume or the limits, or extend a boot volume."""
-        match = re.fullmatch(f"volumes/({BOOT_VOLUME}([^/]+))(/action)?", path)
+        match = re.fullmatch(f"volumes/({_BOOT_VOLUME}([^/]+))(/action)?", path)
         if match is None:
-            return handle_limits(method, path, body)
+            return _handle_limits(method, path, body)
         volume_id, server_id, action = match.groups()
         with self._change() as inventory:
             size = boot_volume_size(server_id, inventory)
@@ -221,3 +213,10 @@ class BootVolumes:
         if self._resized:
             self._extending[server_id] = asyncio.ensure_future(self._resized(server_id))
         return Response(HTTPStatus.ACCEPTED)
+
+
+def _handle_limits(method: str, path: str, _: Any) -> Response:
+    """Show the limits of Nova or Cinder. There are none: only the fake provider enforces ``LAB_OPENSTACK_LIMITS``."""
+    if (method, path.rpartition("/")[2]) == ("GET", "limits"):
+        return Response.of({"limits": {"rate": [], "absolute": {}}})
+    return _error(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")

@@ -30,6 +30,9 @@ Transaction = Callable[[], AbstractContextManager[Inventory]]
 Service = Callable[[str, str, Any], Response]
 """Handles a method, a path and a body. The path starts with the API version and may have a query."""
 
+PATH = "/network/v2.0/floatingips"
+_FIELDS = {"protocol", "external_port", "internal_ip_address", "internal_port", "internal_port_id"}
+
 
 def handle_network(change: Transaction, method: str, path: str, _: Any) -> Response:
     """List subnets by name, list ports by id or address, show a security group, or delete a port."""
@@ -183,10 +186,6 @@ def _allows(rule: Mapping[str, Any], number: int, source: IPv4Address) -> bool:
     if rule["portRangeMin"] and not rule["portRangeMin"] <= number <= rule["portRangeMax"]:
         return False
     return source in ip_network(rule["remoteIpPrefix"] or "0.0.0.0/0")
-
-
-PATH = "/network/v2.0/floatingips"
-_FIELDS = {"protocol", "external_port", "internal_ip_address", "internal_port", "internal_port_id"}
 
 
 class _Translation(LoadBalancer):

@@ -17,6 +17,10 @@ from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import Properties
 
+LIMITS = "LAB_OPENSTACK_LIMITS"
+_USER = ("userName", "password", "tenantName")
+_CREDENTIAL = ("applicationCredentialId", "applicationCredentialSecret")
+
 
 def preexisting() -> cloud.Inventory:
     """Return the preexisting resources of the current lab, by id."""
@@ -101,11 +105,6 @@ def _as_list(value: Any) -> list[Any]:
 def _derived_id(server: str, kind: str) -> str:
     """Return a stable id for a resource that was created with a server."""
     return str(uuid.uuid5(uuid.NAMESPACE_URL, f"{server}/{kind}"))
-
-
-LIMITS = "LAB_OPENSTACK_LIMITS"
-_USER = ("userName", "password", "tenantName")
-_CREDENTIAL = ("applicationCredentialId", "applicationCredentialSecret")
 
 
 class Cloud(cloud.Cloud):

@@ -15,6 +15,12 @@ from talos_stacks.simulator.fake_providers.values import Properties
 _AUTOMATIC = ("slaac", "dhcpv6-stateless")
 """The IPv6 modes in which servers choose their own address."""
 
+_NO_REPLACEMENT = frozenset({"adminStateUp", "name", "tags"})
+_ENABLED = MappingProxyType({"adminStateUp": True})
+OCTAVIA_PROVIDER = "LAB_OCTAVIA_PROVIDER"
+_METHODS = {"amphora": ("LEAST_CONNECTIONS", "ROUND_ROBIN", "SOURCE_IP"), "ovn": ("SOURCE_IP", "SOURCE_IP_PORT")}
+"""The methods of each Octavia provider. OVN's are ``OVN_NATIVE_LB_ALGORITHMS`` in ovn-octavia-provider."""
+
 
 def allocate_address(address: str, subnet: str, resource_id: str, inventory: Inventory) -> dict[str, Any]:
     """Return the attributes for an address. Raises ProviderError if it is outside the subnet or in use."""
@@ -125,13 +131,6 @@ class FloatingIpAssociate(OpenStackResource):
         if not inventory[subnet].get("routed") and not dependents(inventory, subnet, "router interface"):
             raise ProviderError(f"external network is not reachable from subnet {subnet}")
         return {}
-
-
-_NO_REPLACEMENT = frozenset({"adminStateUp", "name", "tags"})
-_ENABLED = MappingProxyType({"adminStateUp": True})
-OCTAVIA_PROVIDER = "LAB_OCTAVIA_PROVIDER"
-_METHODS = {"amphora": ("LEAST_CONNECTIONS", "ROUND_ROBIN", "SOURCE_IP"), "ovn": ("SOURCE_IP", "SOURCE_IP_PORT")}
-"""The methods of each Octavia provider. OVN's are ``OVN_NATIVE_LB_ALGORITHMS`` in ovn-octavia-provider."""
 
 
 def _provider() -> str:

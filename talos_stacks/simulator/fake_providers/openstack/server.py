@@ -17,18 +17,15 @@ from talos_stacks.simulator.fake_providers.resource import PartialCreateError, P
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
 
-MISSING = "unknown"
+_MISSING = "unknown"
 """The prefix of the flavors and zones that do not exist. The lab cannot know which ones the real cloud has."""
 
-
-def find_flavor(name: str) -> Properties:
-    """Return a flavor. Its root disk has 64 GiB, unless its name ends like ``diskless`` or ``disk80``."""
-    if name.startswith(MISSING):
-        raise ProviderError(f"Unable to find flavor with name {name}")
-    disk = name.rpartition("disk")[2]
-    if "disk" in name and disk.isdigit():
-        return {"name": name, "disk": int(disk)}
-    return {"name": name, "disk": 0 if name.endswith("diskless") else 64}
+_GIB = 1024**3
+_MAX_USER_DATA = 65535
+"""Nova's size limit for base64-encoded user data, in bytes."""
+_REBUILT_BY = frozenset({"imageId", "imageName", "personalities"})
+_NO_IMAGE = "Attempt to boot from volume - no image supplied"
+_POLICIES = ("anti-affinity", "soft-anti-affinity", "affinity", "soft-affinity")
 
 
 def functions(cloud: Cloud) -> Mapping[str, Callable[[Properties], Properties]]:
@@ -36,14 +33,14 @@ def functions(cloud: Cloud) -> Mapping[str, Callable[[Properties], Properties]]:
 
     def get_flavor(arguments: Properties) -> Properties:
         try:
-            return arguments | find_flavor(arguments["name"])
+            return arguments | _find_flavor(arguments["name"])
         except ProviderError:
             raise ProviderError("Your query returned no results. Please change your search criteria") from None
 
     def get_zones(arguments: Properties) -> Properties:
         with cloud.transaction() as inventory:
             named = [entry["name"] for entry in inventory.values() if entry["kind"] == "zone"]
-        names = sorted({"nova", *(name for name in named if not name.startswith(MISSING))})
+        names = sorted({"nova", *(name for name in named if not name.startswith(_MISSING))})
         return {**arguments, "names": names, "state": "available"}
 
     def get_port(arguments: Properties) -> Properties:
@@ -66,14 +63,6 @@ def functions(cloud: Cloud) -> Mapping[str, Callable[[Properties], Properties]]:
         "openstack:images/getImageIds:getImageIds": get_image_ids,
         "openstack:networking/getPort:getPort": get_port,
     }
-
-
-_GIB = 1024**3
-_MAX_USER_DATA = 65535
-"""Nova's size limit for base64-encoded user data, in bytes."""
-_REBUILT_BY = frozenset({"imageId", "imageName", "personalities"})
-_NO_IMAGE = "Attempt to boot from volume - no image supplied"
-_POLICIES = ("anti-affinity", "soft-anti-affinity", "affinity", "soft-affinity")
 
 
 class ServerGroup(OpenStackResource):
@@ -151,8 +140,8 @@ class NovaServer(OpenStackResource):
         if resource_id in inventory:
             return _admit_update(resource_id, planned, inventory)
         port, group = get(planned, "networks", 0, "port"), get(planned, "schedulerHints", 0, "group")
-        find_flavor(planned["flavorName"])
-        if str(planned["availabilityZone"]).startswith(MISSING):
+        _find_flavor(planned["flavorName"])
+        if str(planned["availabilityZone"]).startswith(_MISSING):
             raise ProviderError("The requested availability zone is not available")
         if port is None:
             raise ProviderError("networks: the lab only simulates servers with one port")
@@ -251,7 +240,7 @@ class NovaServer(OpenStackResource):
         elif "powerState" in names:
             await machines.power(resource_id, "on" if updated["powerState"] == "active" else "off")
         elif "flavorName" in names:
-            if find_flavor(planned["flavorName"])["disk"] > find_flavor(state["flavorName"])["disk"]:
+            if _find_flavor(planned["flavorName"])["disk"] > _find_flavor(state["flavorName"])["disk"]:
                 await self._cloud.update_disks(resource_id, describe_disks)
             await machines.power(resource_id, "cycle")
         return updated
@@ -295,7 +284,7 @@ def boot_volume_size(server_id: str, inventory: Inventory) -> int:
 
 def describe_disks(server_id: str, inventory: Inventory) -> list[dict[str, Any]]:
     """Return the hardware description of a server's disks. A virtio serial number has 20 characters."""
-    flavor = find_flavor(get(inventory, server_id, "state", "flavorName", default=""))
+    flavor = _find_flavor(get(inventory, server_id, "state", "flavorName", default=""))
     root = boot_volume_size(server_id, inventory) or flavor["disk"] or 64
     disks = [{"name": "/dev/vda", "size": root * _GIB}]
     for attachment in dependents(inventory, server_id, "attachment"):
@@ -346,7 +335,7 @@ def _admit_update(resource_id: str, planned: Properties, inventory: Inventory) -
     if any(planned.get(name) != before.get(name) for name in ("flavorName", "metadata", "powerState")):
         require_unlocked(resource_id, inventory)
     if planned["flavorName"] != before["flavorName"]:
-        find_flavor(planned["flavorName"])
+        _find_flavor(planned["flavorName"])
         if "fault" in server:  # recorded from Nova 34
             raise ProviderError(f"Cannot 'resize' instance {resource_id} while it is in vm_state error")
     kept = {name: value for name, value in server.items() if name not in ("name", "state")}
@@ -362,3 +351,13 @@ def _pick_host(group: str | None, inventory: Inventory, hosts: int | None) -> in
     if hosts is None or free <= hosts:
         return free
     return None if inventory[str(group)]["policy"] == "anti-affinity" else 1
+
+
+def _find_flavor(name: str) -> Properties:
+    """Return a flavor. Its root disk has 64 GiB, unless its name ends like ``diskless`` or ``disk80``."""
+    if name.startswith(_MISSING):
+        raise ProviderError(f"Unable to find flavor with name {name}")
+    disk = name.rpartition("disk")[2]
+    if "disk" in name and disk.isdigit():
+        return {"name": name, "disk": int(disk)}
+    return {"name": name, "disk": 0 if name.endswith("diskless") else 64}

@@ -26,6 +26,13 @@ _PCI_BUS = f"{_BRIDGES}/0000:05:01.0"
 _FIRST_NIC_ADDRESS = 18
 _GIB = 1024**3
 
+_HA_ATTEMPTS = 5
+"""HA tried four starts and a migration in the recording ha-long-move, and then entered the state ``error``."""
+
+NO_ROUTE_STATUS = 595
+"""What ``proxy_request`` in pve-http-server passes on if it cannot connect to the host."""
+NO_ROUTE = "No route to host"
+
 
 async def is_running(stored: Mapping[str, Any], machines: SimulatorClient) -> bool:
     """Return whether a VM in the state file runs. Its guest may have shut it down."""
@@ -129,10 +136,6 @@ def _bus_and_slot(disk: Properties) -> tuple[str, int]:
     return bus, int(disk["interface"][len(bus) :])
 
 
-_HA_ATTEMPTS = 5
-"""HA tried four starts and a migration in the recording ha-long-move, and then entered the state ``error``."""
-
-
 def start(state: State, number: str) -> None:
     """Apply a stopped VM's pending changes, and start it. Raises ProviderError, also after it has applied them."""
     vm = state["vms"][number]
@@ -210,11 +213,6 @@ def run_ha(state: State, number: str) -> None:
             return
         vm["ha"] = "error"
     vm.pop("haFailures", None)
-
-
-NO_ROUTE_STATUS = 595
-"""What ``proxy_request`` in pve-http-server passes on if it cannot connect to the host."""
-NO_ROUTE = "No route to host"
 
 
 def is_online(state: State, host: str) -> bool:

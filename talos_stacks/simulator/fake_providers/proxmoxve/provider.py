@@ -30,7 +30,7 @@ SECRETS: NestedSecrets = frozenset(
     }
 )
 
-VERSION = plugin_version(pulumi_proxmoxve)
+_VERSION = plugin_version(pulumi_proxmoxve)
 CONFIGURATION = resource_schema(pulumi_proxmoxve.Provider, pulumi_proxmoxve.ProviderArgs, SECRETS).inputs
 VM = resource_schema(pulumi_proxmoxve.VmLegacy, pulumi_proxmoxve.VmLegacyArgs, SECRETS)
 POOL = resource_schema(pulumi_proxmoxve.PoolLegacy, pulumi_proxmoxve.PoolLegacyArgs, SECRETS)
@@ -103,7 +103,7 @@ class Proxmoxve(Provider):
     """The simulated part of the ``proxmoxve`` package."""
 
     name = "proxmoxve"
-    version = VERSION
+    version = _VERSION
     configuration = CONFIGURATION
 
     def __init__(self, store: Store | None = None, machines: SimulatorClient | None = None) -> None:

@@ -27,18 +27,9 @@ _VARIABLES = {
 _NO_CREDENTIALS = "must provide either an API token, or a username and a password for the Proxmox VE API"
 
 
-def with_environment(config: Properties) -> Properties:
-    """Fill in missing settings from the environment, as the real provider does."""
-    filled = dict(config)
-    for name, variable in _VARIABLES.items():
-        if not filled.get(name) and os.environ.get(variable):
-            filled[name] = os.environ[variable]
-    return filled
-
-
 def check_configuration(config: Properties) -> list[Failure]:
     """Return the errors that the real provider reports before it connects."""
-    filled = with_environment(config)
+    filled = _with_environment(config)
     failures = _check_endpoint(filled.get("endpoint"))
     token = filled.get("apiToken")
     if token:
@@ -82,7 +73,7 @@ class Session:
         failures = check_configuration(config)
         if failures:
             raise ProviderError("; ".join(failure.reason for failure in failures))
-        filled = with_environment(config)
+        filled = _with_environment(config)
         self.token, self.user = filled.get("apiToken"), filled.get("username")
         self.configured = True
 
@@ -150,3 +141,12 @@ def check(state: State, old: Collection[str], new: Collection[str]) -> None:
 
 def _policy() -> str:
     return str(site.datacenter_options().get("user-tag-access", {}).get("user-allow", "free"))
+
+
+def _with_environment(config: Properties) -> Properties:
+    """Fill in missing settings from the environment, as the real provider does."""
+    filled = dict(config)
+    for name, variable in _VARIABLES.items():
+        if not filled.get(name) and os.environ.get(variable):
+            filled[name] = os.environ[variable]
+    return filled

@@ -18,6 +18,17 @@ from talos_stacks.core.trees import values_under
 from talos_stacks.simulator.fake_providers.cloud import lab_stack
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
+DESCRIPTION = "LAB_PROXMOX_SITE"
+"""The environment variable with the path of the site description."""
+_LOCAL_DATASTORES = frozenset({"local", "local-lvm", "local-zfs"})
+"""The datastores that the Proxmox VE installer creates on each host."""
+_NETWORK_TYPES = frozenset({"nfs", "cifs", "smb", "ceph", "cephfs", "rbd", "iscsi", "glusterfs"})
+"""The network storage types."""
+_BLOCK_TYPES = frozenset({"lvm", "zfs", "rbd", "iscsi"})
+"""The block storage types, which hold VM disks but no files."""
+_FILES = ("import", "iso", "vztmpl")
+_DISKS = "images"
+
 
 class ApiError(ProviderError):
     """A rejected request, with the provider's message for it. A task that fails has ``reason`` as its exit status."""
@@ -39,18 +50,6 @@ def invalid_parameter(name: str, problem: str) -> ApiError:
 def missing_permission(needed: str) -> ApiError:
     """Return the error of ``raise_perm_exc``."""
     return ApiError(f"Permission check failed ({needed})", HTTPStatus.FORBIDDEN)
-
-
-DESCRIPTION = "LAB_PROXMOX_SITE"
-"""The environment variable with the path of the site description."""
-_LOCAL_DATASTORES = frozenset({"local", "local-lvm", "local-zfs"})
-"""The datastores that the Proxmox VE installer creates on each host."""
-_NETWORK_TYPES = frozenset({"nfs", "cifs", "smb", "ceph", "cephfs", "rbd", "iscsi", "glusterfs"})
-"""The network storage types."""
-_BLOCK_TYPES = frozenset({"lvm", "zfs", "rbd", "iscsi"})
-"""The block storage types, which hold VM disks but no files."""
-_FILES = ("import", "iso", "vztmpl")
-_DISKS = "images"
 
 
 @dataclass(frozen=True)

@@ -25,6 +25,9 @@ from talos_stacks.simulator.fake_providers.proxmoxve.site import ApiError
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.settings import speed
 
+_WAIT_SECONDS = 10
+"""The default of ``lock_file`` in pve-common, and of ``cfs_lock_storage`` in pve-cluster."""
+
 
 def running(vm: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """Return the running tasks by their type."""
@@ -36,7 +39,7 @@ def running(vm: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     return found
 
 
-def settle(vm: dict[str, Any]) -> None:
+def _settle(vm: dict[str, Any]) -> None:
     """Finish the tasks that are over."""
     if "migration" in vm and _is_over(vm["migration"]):
         vm["node"] = vm.pop("migration")["target"]
@@ -75,12 +78,8 @@ class Store(store.Store):
         """Return the current state. A task of Proxmox VE ends even if nobody waits for it."""
         state = super().read()
         for vm in state["vms"].values():
-            settle(vm)
+            _settle(vm)
         return state
-
-
-_WAIT_SECONDS = 10
-"""The default of ``lock_file`` in pve-common, and of ``cfs_lock_storage`` in pve-cluster."""
 
 
 class StorageLocks:

@@ -20,6 +20,24 @@ _LIVE = frozenset(
 )
 _CLOUD_INIT_FILES = ("vendorDataFileId", "userDataFileId", "networkDataFileId", "metaDataFileId", "type")
 
+_READ_DEFAULTS = {
+    "aio": "io_uring",
+    "backup": True,
+    "cache": "none",
+    "discard": "ignore",
+    "fileFormat": "raw",
+    "iothread": False,
+    "replicate": True,
+    "serial": "",
+    "ssd": False,
+}
+"""What ``Read`` in disk.go reports for an option that a disk's entry lacks."""
+_NOT_WRITTEN = ("datastoreId", PATH, "size", "fileFormat")
+"""What ``Update`` in disk.go leaves as it is in the entry of an existing disk."""
+
+_SNAPSHOT_DRIVES = ("efiDisk", "tpmState")
+"""The other drives that the provider moves. It creates a cloud-init drive again instead."""
+
 
 def replacements(state: Properties, planned: Properties, changed: list[str]) -> list[str]:
     """Return the changed properties that replace the VM."""
@@ -71,22 +89,6 @@ def _both_differ(state: Properties, planned: Properties, *path: str) -> bool:
     return old is not None and new is not None and old != new
 
 
-_READ_DEFAULTS = {
-    "aio": "io_uring",
-    "backup": True,
-    "cache": "none",
-    "discard": "ignore",
-    "fileFormat": "raw",
-    "iothread": False,
-    "replicate": True,
-    "serial": "",
-    "ssd": False,
-}
-"""What ``Read`` in disk.go reports for an option that a disk's entry lacks."""
-_NOT_WRITTEN = ("datastoreId", PATH, "size", "fileFormat")
-"""What ``Update`` in disk.go leaves as it is in the entry of an existing disk."""
-
-
 def plan(state: Properties | None, disks: Value) -> Value:
     """Return the disks with their computed volumes. schema.go makes them a list, so a volume stays at its position."""
     if not isinstance(disks, list):
@@ -107,7 +109,7 @@ def create(vm: Properties) -> list[Properties]:
     return list(stored["has"]["disks"])
 
 
-def write(stored: Entry, disks: list[Properties]) -> bool:
+def _write(stored: Entry, disks: list[Properties]) -> bool:
     """Write the disks' options to a VM in the state file, and return whether the provider restarts the VM for them.
 
     As in ``Update`` in disk.go, an interface that exists keeps its volume. A new one gets the planned volume, even if
@@ -131,7 +133,7 @@ def write(stored: Entry, disks: list[Properties]) -> bool:
     return needs_restart
 
 
-def disk_moves(stored: Entry, state: Properties, planned: Properties) -> dict[str, str]:
+def _disk_moves(stored: Entry, state: Properties, planned: Properties) -> dict[str, str]:
     """Return the new datastore by interface. The provider compares with its state, and accepts a repeated move."""
     before = {disk["interface"]: disk.get("datastoreId") for disk in get(state, "disks", default=[])}
     current = volumes.attached(stored)
@@ -143,7 +145,7 @@ def disk_moves(stored: Entry, state: Properties, planned: Properties) -> dict[st
     return found
 
 
-def grow(stored: Entry, disks: list[Properties]) -> None:
+def _grow(stored: Entry, disks: list[Properties]) -> None:
     """Grow the disks. ``vmRefreshPendingDiskConfig`` then gives a pending entry the new size too."""
     current = volumes.attached(stored)
     for planned in disks:
@@ -183,10 +185,6 @@ def _as_read(disk: Properties) -> Properties:
     return {**disk, "speed": disk["speed"] if has_limit else None, "fileFormat": disk.get("fileFormat", "raw")}
 
 
-_SNAPSHOT_DRIVES = ("efiDisk", "tpmState")
-"""The other drives that the provider moves. It creates a cloud-init drive again instead."""
-
-
 class VmUpdate:
     """One update. ``site`` is the content of the state file, and ``state`` is the provider's. Raises ProviderError."""
 
@@ -205,7 +203,7 @@ class VmUpdate:
         store.check_idle(stored)
         if stored["running"]:
             vm_state.check_bridges(vm)  # A network device is plugged in at once, in ``tap_plug``.
-        if changes_disks and write(stored, get(vm, "disks", default=[])):
+        if changes_disks and _write(stored, get(vm, "disks", default=[])):
             self.reboot_reasons.append("disks")
         sent = {name: vm.get(name) for name in (*self._changed, "nodeName", "started", "name") if name != "disks"}
         for name in self._moved_drives():
@@ -220,7 +218,7 @@ class VmUpdate:
     def finish(self, *, changes_disks: bool) -> None:
         """Move and grow the disks, and stop and start the VM as they and the new configuration require."""
         stored, vm = self._stored, self._vm
-        moves = disk_moves(stored, self._state, vm) if changes_disks else {}
+        moves = _disk_moves(stored, self._state, vm) if changes_disks else {}
         if moves or self._moved_drives():
             self._stop()
         for interface, datastore in moves.items():
@@ -233,7 +231,7 @@ class VmUpdate:
         if not vm["started"] or vm.get("template") or (self.reboot_reasons and vm["rebootAfterUpdate"]):
             self._stop()
         if changes_disks:
-            grow(stored, get(vm, "disks", default=[]))
+            _grow(stored, get(vm, "disks", default=[]))
         if vm["started"] and not vm.get("template") and not stored["running"]:
             if power.is_ha_managed(stored):
                 power.request_ha_start(stored)

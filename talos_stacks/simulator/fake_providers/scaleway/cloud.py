@@ -23,6 +23,17 @@ _TIMEOUT = 10.0  # seconds
 _HEAD_SIZE = 4096
 """How many bytes of an object are read."""
 
+LIMITS = "LAB_SCALEWAY_LIMITS"
+_UUID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
+_ZONES = r"(fr-par|nl-ams|pl-waw)-[123]|it-mil-1"
+_FORMATS = {
+    "accessKey": r"SCW[A-Z0-9]{17}",
+    "secretKey": _UUID,
+    "projectId": _UUID,
+    "region": r"[a-z]{2}-[a-z]{3}",
+    "zone": r"[a-z]{2}-[a-z]{3}-\d",
+}
+
 
 class S3:
     """Calls the S3 server at Scaleway's endpoint, as the real provider does."""
@@ -145,18 +156,6 @@ def from_foundation(foundation: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
 
 def _with_ids(resources: dict[str, dict[str, Any]]) -> dict[str, dict[str, Any]]:
     return {resource_id: entry for resource_id, entry in resources.items() if not resource_id.endswith("/None")}
-
-
-LIMITS = "LAB_SCALEWAY_LIMITS"
-_UUID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_ZONES = r"(fr-par|nl-ams|pl-waw)-[123]|it-mil-1"
-_FORMATS = {
-    "accessKey": r"SCW[A-Z0-9]{17}",
-    "secretKey": _UUID,
-    "projectId": _UUID,
-    "region": r"[a-z]{2}-[a-z]{3}",
-    "zone": r"[a-z]{2}-[a-z]{3}-\d",
-}
 
 
 class Cloud(cloud.Cloud):

@@ -26,6 +26,13 @@ _RESERVED = (0, 1, -2, -1)
 _SUBNET_OUTPUTS = ("address", "createdAt", "id", "prefixLength", "subnetMask", "updatedAt")
 _IPV6_SUBNET = "fd5f:519c:6d46:68d5::/64"
 
+_API_FIELDS = {
+    "publicPort": "public_port",
+    "privateIp": "private_ip",
+    "privatePort": "private_port",
+    "protocol": "protocol",
+}
+
 
 class Vpc(ScalewayResource):
     """A VPC."""
@@ -199,14 +206,6 @@ def has_default_route(network: str, inventory: Inventory) -> bool:
     return inventory[network].get("routed") or any(
         entry["routes"] for entry in dependents(inventory, network, GatewayNetwork.kind)
     )
-
-
-_API_FIELDS = {
-    "publicPort": "public_port",
-    "privateIp": "private_ip",
-    "privatePort": "private_port",
-    "protocol": "protocol",
-}
 
 
 class Port(Resource):

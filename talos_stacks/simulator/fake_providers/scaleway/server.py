@@ -26,6 +26,13 @@ from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, ch
 
 _CAPACITY = 20
 
+_GB = 10**9
+_LOCAL = "l_ssd"
+_VOLUMES = "additionalVolumeIds"
+_PUBLIC_IP_OUTPUTS = ("address", "dynamic", "family", "gateway", "id", "netmask", "provisioningMode")
+_PROTECTED = "server is protected"
+_MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
+
 
 class PlacementGroup(ScalewayResource):
     """A placement group."""
@@ -44,7 +51,7 @@ class PlacementGroup(ScalewayResource):
         return {"insists": is_enforced}
 
 
-def check_room(group: str, inventory: Inventory) -> None:
+def _check_room(group: str, inventory: Inventory) -> None:
     """Raise ProviderError if a group cannot take another Instance."""
     if sum(entry.get("group") == group for entry in inventory.values()) >= _CAPACITY:
         raise ProviderError(f"placement group {inventory[group]['name']} already has {_CAPACITY} Instances")
@@ -54,14 +61,6 @@ def running(inventory: Inventory, group: str | None = None) -> int:
     """Return the number of Instances that are powered on, optionally only those of one group."""
     servers = (entry for entry in inventory.values() if entry["kind"] == "server" and not entry.get("stopped"))
     return sum(group in (None, server["group"]) for server in servers)
-
-
-_GB = 10**9
-_LOCAL = "l_ssd"
-_VOLUMES = "additionalVolumeIds"
-_PUBLIC_IP_OUTPUTS = ("address", "dynamic", "family", "gateway", "id", "netmask", "provisioningMode")
-_PROTECTED = "server is protected"
-_MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
 
 
 class InstanceServer(ScalewayResource):
@@ -271,7 +270,7 @@ def _check_new(planned: Properties, inventory: Inventory) -> None:
     if image.get("architecture", server_type.architecture) != server_type.architecture:
         raise ProviderError(f"image {image['name']} is not for {server_type.architecture}")
     if group := planned.get("placementGroupId"):
-        check_room(group, inventory)
+        _check_room(group, inventory)
 
 
 class PrivateNic(ScalewayResource):

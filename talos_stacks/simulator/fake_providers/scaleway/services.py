@@ -20,11 +20,6 @@ _PORT = 5432
 _ENDPOINT_OUTPUTS = ("enableIpam", "endpointId", "ip", "ipNet", "port", "zone")
 
 
-def digest(text: str) -> str:
-    """Return the hash that the inventory stores instead of a secret."""
-    return hashlib.sha256(text.encode()).hexdigest()
-
-
 class Instance(ScalewayResource):
     """A PostgreSQL instance in a private network."""
 
@@ -169,7 +164,7 @@ class User(_Named):
         password = planned["password"]
         if not 8 <= len(password) <= 128 or not all(re.search(pattern, password) for pattern in _CHARACTER_CLASSES):
             raise ProviderError("password does not respect constraint: 8 to 128 characters, one of each kind")
-        return {"password": digest(password)}
+        return {"password": _digest(password)}
 
 
 class Privilege(ScalewayResource):
@@ -228,7 +223,7 @@ class Version(ScalewayResource):
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the revision number and the hash."""
-        return {"revision": int(resource_id.rpartition("/")[2]), "data": digest(planned["data"])}
+        return {"revision": int(resource_id.rpartition("/")[2]), "data": _digest(planned["data"])}
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Return the revision."""
@@ -245,3 +240,8 @@ class Namespace(ScalewayResource):
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Return the endpoint to push images to."""
         return {"endpoint": f"rg.{planned['region']}.scw.cloud/{planned['name']}"}
+
+
+def _digest(text: str) -> str:
+    """Return the hash that the inventory stores instead of a secret."""
+    return hashlib.sha256(text.encode()).hexdigest()

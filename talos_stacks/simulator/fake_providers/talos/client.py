@@ -51,13 +51,13 @@ BOOTSTRAP = resource_schema(machine.Bootstrap, machine.BootstrapArgs, SECRETS)
 KUBECONFIG = resource_schema(cluster.Kubeconfig, cluster.KubeconfigArgs, SECRETS)
 SCHEMATIC = resource_schema(imagefactory.Schematic, imagefactory.SchematicArgs, SECRETS)
 
+T = TypeVar("T")
+Operation = Callable[[Client], Awaitable[T]]
 
-def _decode_pem(text: Value, name: str) -> str:
-    """Decode a base64 PEM property. Raises ProviderError, which names the property but never its value."""
-    try:
-        return base64.b64decode(text or "", validate=True).decode("ascii")
-    except (binascii.Error, ValueError, TypeError) as error:
-        raise ProviderError(f"{name} is not the base64 form of a PEM text") from error
+_DEFAULT_TIMEOUT = 600.0  # seconds
+NO_DEADLINE = 86400.0
+"""Seconds for one call. In the real provider, only the resource's timeout ends a call."""
+_FIRST_WAIT, _SHORTEST_WAIT, _LONGEST_WAIT = 0.1, 0.5, 10.0  # seconds
 
 
 def from_properties(properties: Properties) -> Bundle:
@@ -106,20 +106,11 @@ def check_clients(inputs: Properties) -> None:
         raise ProviderError(f"Conflicting client configuration: Only one of {both} can be set, not both")
 
 
-T = TypeVar("T")
-Operation = Callable[[Client], Awaitable[T]]
-
-DEFAULT_TIMEOUT = 600.0  # seconds
-NO_DEADLINE = 86400.0
-"""Seconds for one call. In the real provider, only the resource's timeout ends a call."""
-_FIRST_WAIT, _SHORTEST_WAIT, _LONGEST_WAIT = 0.1, 0.5, 10.0  # seconds
-
-
 def timeout_of(properties: Properties, operation: str) -> float:
     """Return ``timeouts.<operation>`` in seconds. The default is ten minutes."""
     text = get(properties, "timeouts", operation)
     if text is None:
-        return DEFAULT_TIMEOUT
+        return _DEFAULT_TIMEOUT
     nanoseconds = parse_go_duration(text)
     if nanoseconds is None:
         raise ProviderError(f"timeouts.{operation}: {text} is not a duration such as 90s or 10m")
@@ -175,3 +166,11 @@ async def retry(attempt: Callable[[], Awaitable[T]], seconds: float, error_prefi
                 wait = min(wait * 2, _LONGEST_WAIT)
     except TimeoutError:
         raise ProviderError(f"{error_prefix}: {last_error or 'no answer'} (gave up after {seconds:g} s)") from None
+
+
+def _decode_pem(text: Value, name: str) -> str:
+    """Decode a base64 PEM property. Raises ProviderError, which names the property but never its value."""
+    try:
+        return base64.b64decode(text or "", validate=True).decode("ascii")
+    except (binascii.Error, ValueError, TypeError) as error:
+        raise ProviderError(f"{name} is not the base64 form of a PEM text") from error

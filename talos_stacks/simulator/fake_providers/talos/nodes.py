@@ -29,6 +29,10 @@ _TIMEOUTS = {"create", "update", "delete"}
 _LIBRARY = (1, 13, 0)
 """The version of the Talos library in the real plugin, which merges the patches."""
 
+_BOOTSTRAP_ID = "machine_bootstrap"
+
+_COMPUTED = ("kubeconfigRaw", "kubernetesClientConfiguration")
+
 
 class ConfigurationApply(Resource):
     """A node's machine config. The provider merges the patches, and the node validates and stores the result.
@@ -179,9 +183,6 @@ async def _is_up(state: Properties, credentials: Credentials) -> bool:
     return True
 
 
-_BOOTSTRAP_ID = "machine_bootstrap"
-
-
 class Bootstrap(Resource):
     """Bootstraps etcd on creation. Like the real provider, it retries an already bootstrapped node until the timeout.
 
@@ -220,9 +221,6 @@ class Bootstrap(Resource):
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Store the new values."""
         return planned
-
-
-_COMPUTED = ("kubeconfigRaw", "kubernetesClientConfiguration")
 
 
 class Kubeconfig(Resource):

@@ -25,6 +25,21 @@ _DEFAULT_VERSION = "v1.13"
 _RENEWAL_WINDOW = timedelta(days=30)  # a client certificate is renewed this long before it expires
 _COMPUTED = ("clientConfiguration", "machineSecrets")
 
+_DEFAULT = "https://factory.talos.dev"
+
+_TIMEOUT = 60.0  # seconds
+_KNOWN_KEYS: Properties = {
+    "overlay": {"image": None, "name": None, "options": None},
+    "customization": {
+        "extraKernelArgs": None,
+        "meta": {"key": None, "value": None},
+        "systemExtensions": {"officialExtensions": None},
+        "bootloader": None,
+        "secureboot": {"includeWellKnownCertificates": None},
+    },
+}
+"""The keys of ``Schematic`` in image-factory 1.1.0, pkg/schematic. The real plugin drops all others without a word."""
+
 
 class MachineSecrets(Resource):
     """A secrets bundle. Lowering ``talosVersion`` replaces it, and raising it keeps the secrets."""
@@ -104,35 +119,18 @@ def _version_key(version: Value) -> tuple[int, ...]:
     return tuple(numbers + [0] * (3 - len(numbers)))
 
 
-DEFAULT = "https://factory.talos.dev"
-
-
 @dataclass
 class ImageFactory:
     """The Image Factory's URL, which is set when the provider is configured."""
 
-    url: str = DEFAULT
+    url: str = _DEFAULT
 
     def configure(self, url: str | None) -> None:
         """Apply ``imageFactoryUrl``. Raises ProviderError unless it is an HTTP or HTTPS URL."""
-        parts = urlsplit(url or DEFAULT)
+        parts = urlsplit(url or _DEFAULT)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ProviderError("failed to create Image Factory client: imageFactoryUrl must be an https address")
-        self.url = (url or DEFAULT).rstrip("/")
-
-
-_TIMEOUT = 60.0  # seconds
-_KNOWN_KEYS: Properties = {
-    "overlay": {"image": None, "name": None, "options": None},
-    "customization": {
-        "extraKernelArgs": None,
-        "meta": {"key": None, "value": None},
-        "systemExtensions": {"officialExtensions": None},
-        "bootloader": None,
-        "secureboot": {"includeWellKnownCertificates": None},
-    },
-}
-"""The keys of ``Schematic`` in image-factory 1.1.0, pkg/schematic. The real plugin drops all others without a word."""
+        self.url = (url or _DEFAULT).rstrip("/")
 
 
 class Schematic(Resource):

@@ -38,7 +38,7 @@ def has_maintenance_service(session: BootSession) -> bool:
     return not session.configured and releases.minor(session.entry.version) < releases.ONE_API
 
 
-def check_maintenance_call(path: str) -> None:
+def _check_maintenance_call(path: str) -> None:
     """Raise UNIMPLEMENTED for a call that the maintenance service does not serve."""
     _, service, method = path.split("/")
     if service in _OPEN_SERVICES or method == "ApplyConfiguration":
@@ -148,7 +148,7 @@ async def _respond(
 def _authorize(session: BootSession, path: str, roles: frozenset[str]) -> None:
     """Reject a call that this Talos version does not serve in its current mode, or that the roles do not permit."""
     if has_maintenance_service(session):
-        check_maintenance_call(path)
+        _check_maintenance_call(path)
     elif path.startswith(_LIFECYCLE_SERVICES) and releases.minor(session.entry.version) < releases.LIFECYCLE_SERVICE:
         raise GRPCError(Status.UNIMPLEMENTED, f"unknown service {path.split('/')[1]}")
     elif not can_call(path, roles):

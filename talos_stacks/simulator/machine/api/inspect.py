@@ -30,8 +30,13 @@ _CHUNK = 1024  # bytes: the default of Talos's pkg/chunker/stream
 _DATABASE = "/var/lib/etcd/member/snap/db"
 _DIRECTORIES = ("/", "/etc", "/proc", "/var", "/var/lib")
 
+_NAMESPACE = "k8s.io"
+_LOG_LINKS = "/var/log/containers"
 
-async def version(call: Call) -> machine_pb2.VersionResponse:
+_POLL = 0.02  # real seconds; must be shorter than the time that the API port lingers before it closes
+
+
+async def _version(call: Call) -> machine_pb2.VersionResponse:
     """Return the running Talos version. ``features`` is set only on a configured machine."""
     machine = call.session.machine
     info = machine_pb2.VersionInfo(
@@ -51,32 +56,32 @@ async def version(call: Call) -> machine_pb2.VersionResponse:
     return machine_pb2.VersionResponse(messages=[message])
 
 
-async def hostname(call: Call) -> machine_pb2.HostnameResponse:
+async def _hostname(call: Call) -> machine_pb2.HostnameResponse:
     """Return the hostname."""
     return machine_pb2.HostnameResponse(messages=[machine_pb2.Hostname(hostname=call.session.hostname)])
 
 
-async def memory(call: Call) -> machine_pb2.MemoryResponse:
+async def _memory(call: Call) -> machine_pb2.MemoryResponse:
     """Return the machine's memory, in KiB."""
     total = call.session.hardware.memory * 1024
     info = machine_pb2.MemInfo(memtotal=total, memfree=total // 2, memavailable=total // 2)
     return machine_pb2.MemoryResponse(messages=[machine_pb2.Memory(meminfo=info)])
 
 
-async def service_list(call: Call) -> machine_pb2.ServiceListResponse:
+async def _service_list(call: Call) -> machine_pb2.ServiceListResponse:
     """List every service with its health."""
     infos = [service.to_message(call.session.started) for service in services(call.session)]
     return machine_pb2.ServiceListResponse(messages=[machine_pb2.ServiceList(services=infos)])
 
 
-async def disks(call: Call) -> storage_pb2.DisksResponse:
+async def _disks(call: Call) -> storage_pb2.DisksResponse:
     """List the machine's disks."""
     machine = call.session.machine
     infos = [_disk(disk, disk.name == machine.partitions.system_disk) for disk in machine.hardware.block_devices]
     return storage_pb2.DisksResponse(messages=[storage_pb2.Disks(disks=infos)])
 
 
-async def read(call: Call) -> AsyncIterator[Data]:
+async def _read(call: Call) -> AsyncIterator[Data]:
     """Stream one of the few files that clients read. Any other path is NOT_FOUND."""
     session = call.session
     booted = int(session.started)  # the kernel clock uses real time, like certificates and resources
@@ -125,20 +130,16 @@ def _disk(disk: Disk, system: bool) -> storage_pb2.Disk:
 
 
 INSPECT: Mapping[str, RpcHandler] = {
-    f"{_PATH}/Version": version,
-    f"{_PATH}/Hostname": hostname,
-    f"{_PATH}/Memory": memory,
-    f"{_PATH}/ServiceList": service_list,
-    f"{_PATH}/Read": read,
-    "/storage.StorageService/Disks": disks,
+    f"{_PATH}/Version": _version,
+    f"{_PATH}/Hostname": _hostname,
+    f"{_PATH}/Memory": _memory,
+    f"{_PATH}/ServiceList": _service_list,
+    f"{_PATH}/Read": _read,
+    "/storage.StorageService/Disks": _disks,
 }
 
 
-_NAMESPACE = "k8s.io"
-_LOG_LINKS = "/var/log/containers"
-
-
-async def containers(call: Call) -> machine_pb2.ContainersResponse:
+async def _containers(call: Call) -> machine_pb2.ContainersResponse:
     """List the sandbox and the container of each static pod."""
     if (call.request.namespace, call.request.driver) != (_NAMESPACE, common_pb2.CRI):
         raise GRPCError(Status.UNIMPLEMENTED, "only the containers of Kubernetes are simulated")
@@ -146,7 +147,7 @@ async def containers(call: Call) -> machine_pb2.ContainersResponse:
     return machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=infos)])
 
 
-async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
+async def _logs(call: Call) -> AsyncIterator[common_pb2.Data]:
     """Stream the last lines of the log of the kubelet or of a static pod's container."""
     request, session = call.request, call.session
     now = datetime.now(UTC)
@@ -170,7 +171,7 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
         yield common_pb2.Data(bytes=f"{line}\n".encode())
 
 
-async def dmesg(call: Call) -> AsyncIterator[common_pb2.Data]:
+async def _dmesg(call: Call) -> AsyncIterator[common_pb2.Data]:
     """Stream the kernel's log, which has only the lines about pulls here."""
     for line in list(call.session.kernel_log.lines):
         yield common_pb2.Data(bytes=f"{line}\n".encode())
@@ -182,7 +183,7 @@ def _has_started(session: BootSession, service: str) -> bool:
     return session.etcd is not None and session.etcd.has_run
 
 
-async def list_files(call: Call) -> AsyncIterator[machine_pb2.FileInfo]:
+async def _list_files(call: Call) -> AsyncIterator[machine_pb2.FileInfo]:
     """List one of the few folders that clients read."""
     root, hardware = call.request.root, call.session.hardware
     folders = {
@@ -205,7 +206,7 @@ def _log_links(session: BootSession) -> Iterator[tuple[str, int]]:
             yield f"{pod}_{namespace}_{info.name}-{info.id.rpartition(':')[2]:0<64}.log", int(started)
 
 
-async def restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:
+async def _restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:
     """Restart the kubelet."""
     if call.request.id != "kubelet":
         raise GRPCError(Status.UNIMPLEMENTED, f"restarting {call.request.id} is not simulated")
@@ -251,15 +252,12 @@ def _container_id(session: BootSession, container: Container) -> str:
 
 
 CONTAINERS: Mapping[str, RpcHandler] = {
-    "/machine.MachineService/Containers": containers,
-    "/machine.MachineService/Dmesg": dmesg,
-    "/machine.MachineService/Logs": logs,
-    "/machine.MachineService/List": list_files,
-    "/machine.MachineService/ServiceRestart": restart_service,
+    "/machine.MachineService/Containers": _containers,
+    "/machine.MachineService/Dmesg": _dmesg,
+    "/machine.MachineService/Logs": _logs,
+    "/machine.MachineService/List": _list_files,
+    "/machine.MachineService/ServiceRestart": _restart_service,
 }
-
-
-_POLL = 0.02  # real seconds; must be shorter than the time that the API port lingers before it closes
 
 
 async def events(call: Call) -> AsyncIterator[Event]:

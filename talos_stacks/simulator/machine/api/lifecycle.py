@@ -28,6 +28,8 @@ from talos_stacks.simulator.machine.settings import Settings
 
 _PATH = "/machine.MachineService"
 
+_LIFETIME = timedelta(days=365)
+
 
 def require_control_plane(call: Call, name: str) -> None:
     """Reject the call with Talos's error unless the machine is a configured control plane node."""
@@ -35,7 +37,7 @@ def require_control_plane(call: Call, name: str) -> None:
         raise GRPCError(Status.UNIMPLEMENTED, f"{name} is only available on control plane nodes")
 
 
-async def bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
+async def _bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
     """Start the first etcd member. Allowed once, on a control plane node whose etcd is waiting and has no data."""
     session = call.session
     if not session.cri:
@@ -60,7 +62,7 @@ async def reboot(call: Call) -> machine_pb2.RebootResponse:
     return machine_pb2.RebootResponse(messages=[machine_pb2.Reboot(actor_id=actor)])
 
 
-async def shutdown(call: Call) -> machine_pb2.ShutdownResponse:
+async def _shutdown(call: Call) -> machine_pb2.ShutdownResponse:
     """Shut down. The machine stays off until it is powered on."""
     actor = str(uuid.uuid4())
     call.session.sequences.start(sequences.SHUTDOWN, actor, lambda: _end(call, SHUTDOWN, actor))
@@ -71,7 +73,7 @@ async def _end(call: Call, outcome: str, actor: str) -> None:
     call.session.end(outcome, actor)
 
 
-async def rollback(call: Call) -> machine_pb2.RollbackResponse:
+async def _rollback(call: Call) -> machine_pb2.RollbackResponse:
     """Reboot into the other boot entry, in any stage, and leave the upgrade tag in META.
 
     Source: Rollback in v1alpha1_server.go and revert in sdboot.go, which are the same from Talos 1.10 to 1.14.
@@ -86,14 +88,11 @@ async def rollback(call: Call) -> machine_pb2.RollbackResponse:
 
 
 LIFECYCLE: Mapping[str, RpcHandler] = {
-    f"{_PATH}/Bootstrap": bootstrap,
+    f"{_PATH}/Bootstrap": _bootstrap,
     f"{_PATH}/Reboot": reboot,
-    f"{_PATH}/Shutdown": shutdown,
-    f"{_PATH}/Rollback": rollback,
+    f"{_PATH}/Shutdown": _shutdown,
+    f"{_PATH}/Rollback": _rollback,
 }
-
-
-_LIFETIME = timedelta(days=365)
 
 
 async def kubeconfig(call: Call) -> AsyncIterator[Data]:
@@ -220,7 +219,7 @@ def _wipe(session: BootSession, labels: frozenset[str]) -> None:
 RESET: Mapping[str, RpcHandler] = {"/machine.MachineService/Reset": reset}
 
 
-async def wipe_block_devices(call: Call) -> storage_pb2.BlockDeviceWipeResponse:
+async def _wipe_block_devices(call: Call) -> storage_pb2.BlockDeviceWipeResponse:
     """Wipe whole disks. Until its next boot, Talos keeps the volumes that it has found."""
     session, machine = call.session, call.session.machine
     if session.configured and ADMIN not in call.roles:
@@ -254,4 +253,4 @@ def _validate(session: BootSession, request: storage_pb2.BlockDeviceWipeDescript
     return path
 
 
-WIPE: Mapping[str, RpcHandler] = {"/storage.StorageService/BlockDeviceWipe": wipe_block_devices}
+WIPE: Mapping[str, RpcHandler] = {"/storage.StorageService/BlockDeviceWipe": _wipe_block_devices}

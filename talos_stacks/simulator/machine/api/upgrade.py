@@ -27,8 +27,15 @@ _REFERENCE = re.compile(
 """An image reference as containerd parses it. A tag or digest is required, because no installer is tagged `latest`."""
 _SIZE = 100_000_000  # bytes of an image's only layer
 
+_LOCK = "talos:v1:upgrade"
+_LEASE = 60  # real seconds, because etcd runs in real time
+_INVALID = "error validating etcd for upgrade: "
 
-async def fetch(session: BootSession, image: str, *, retries: bool = True) -> None:
+Progress = lifecycle_pb2.LifecycleServiceInstallProgress
+_CHUNK = 512  # bytes of output in one message, as in the recording installer-fails.json
+
+
+async def _fetch(session: BootSession, image: str, *, retries: bool = True) -> None:
     """Pull an image without keeping it. Raises GRPCError for an invalid name and for a failed pull.
 
     With ``retries``, any failure but "not found" is retried for 20 minutes, and the caller gets nothing meanwhile
@@ -50,11 +57,11 @@ async def _fetch_if_absent(session: BootSession, namespace: int, image: str) -> 
     """Pull an image for an API call, unless the namespace has it; return whether it was downloaded."""
     if (namespace, image) in session.machine.images:
         return False
-    await fetch(session, image, retries=releases.minor(session.entry.version) < releases.SINGLE_PULL)
+    await _fetch(session, image, retries=releases.minor(session.entry.version) < releases.SINGLE_PULL)
     return True
 
 
-async def image_pull(call: Call) -> machine_pb2.ImagePullResponse:
+async def _image_pull(call: Call) -> machine_pb2.ImagePullResponse:
     """Pull an image into a containerd namespace."""
     request = call.request
     await _fetch_if_absent(call.session, request.namespace, request.reference)
@@ -62,14 +69,14 @@ async def image_pull(call: Call) -> machine_pb2.ImagePullResponse:
     return machine_pb2.ImagePullResponse(messages=[machine_pb2.ImagePull()])
 
 
-async def pull(call: Call) -> AsyncIterator[image_pb2.ImageServicePullResponse]:
+async def _pull(call: Call) -> AsyncIterator[image_pb2.ImageServicePullResponse]:
     """Pull an image into a containerd namespace. Streams the progress, and finally the name with its digest."""
     image, namespace = call.request.image_ref, call.request.containerd.namespace
     _validate_reference(image)
     if namespace == common_pb2.NS_UNKNOWN:
         raise GRPCError(Status.INVALID_ARGUMENT, "unsupported containerd namespace")
     if call.request.containerd.driver == common_pb2.CONTAINERD:  # Talos's own containerd, whose store is in memory
-        await fetch(call.session, image, retries=releases.minor(call.session.entry.version) < releases.SINGLE_PULL)
+        await _fetch(call.session, image, retries=releases.minor(call.session.entry.version) < releases.SINGLE_PULL)
         yield image_pb2.ImageServicePullResponse(name=image)
         return
     if await _fetch_if_absent(call.session, namespace, image):  # a failed pull sends no progress, as recorded
@@ -78,7 +85,7 @@ async def pull(call: Call) -> AsyncIterator[image_pb2.ImageServicePullResponse]:
     yield image_pb2.ImageServicePullResponse(name=_store(call.session, namespace, image))
 
 
-async def images(call: Call) -> AsyncIterator[image_pb2.ImageServiceListResponse]:
+async def _images(call: Call) -> AsyncIterator[image_pb2.ImageServiceListResponse]:
     """List the images in a containerd namespace."""
     requested = call.request.containerd.namespace
     for namespace, image in sorted(call.session.machine.images):
@@ -86,7 +93,7 @@ async def images(call: Call) -> AsyncIterator[image_pb2.ImageServiceListResponse
             yield image_pb2.ImageServiceListResponse(name=image)
 
 
-async def image_list(call: Call) -> AsyncIterator[machine_pb2.ImageListResponse]:
+async def _image_list(call: Call) -> AsyncIterator[machine_pb2.ImageListResponse]:
     """List the images in a namespace of the CRI's containerd."""
     for namespace, image in sorted(call.session.machine.images):
         if namespace == call.request.namespace:
@@ -118,19 +125,14 @@ def _progress(image: str, offset: int) -> image_pb2.ImageServicePullResponse:
 
 
 IMAGES: Mapping[str, RpcHandler] = {
-    "/machine.MachineService/ImageList": image_list,
-    "/machine.MachineService/ImagePull": image_pull,
-    "/machine.ImageService/Pull": pull,
-    "/machine.ImageService/List": images,
+    "/machine.MachineService/ImageList": _image_list,
+    "/machine.MachineService/ImagePull": _image_pull,
+    "/machine.ImageService/Pull": _pull,
+    "/machine.ImageService/List": _images,
 }
 
 
-_LOCK = "talos:v1:upgrade"
-_LEASE = 60  # real seconds, because etcd runs in real time
-_INVALID = "error validating etcd for upgrade: "
-
-
-async def legacy_upgrade(call: Call) -> machine_pb2.UpgradeResponse:
+async def _legacy_upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     """Pull the image, check etcd quorum and start the upgrade. With ``stage``, the next boot installs it.
 
     The caller is not notified if the installer fails or if another sequence is already running.
@@ -139,7 +141,7 @@ async def legacy_upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     if not session.machine.disk.installed:
         raise GRPCError(Status.FAILED_PRECONDITION, "Talos is not installed")
     try:
-        await fetch(session, request.image)
+        await _fetch(session, request.image)
     except GRPCError as error:
         reason = f"error validating installer image {request.image!r}: {error.message}"
         raise GRPCError(Status.UNKNOWN, reason) from error
@@ -200,11 +202,7 @@ async def _check_members(etcd: Etcd) -> None:
             raise EtcdError(f"etcd member {member.id:016x} is not healthy; all members must be healthy to upgrade")
 
 
-UPGRADE_CALLS: Mapping[str, RpcHandler] = {"/machine.MachineService/Upgrade": legacy_upgrade}
-
-
-Progress = lifecycle_pb2.LifecycleServiceInstallProgress
-_CHUNK = 512  # bytes of output in one message, as in the recording installer-fails.json
+UPGRADE_CALLS: Mapping[str, RpcHandler] = {"/machine.MachineService/Upgrade": _legacy_upgrade}
 
 
 async def upgrade(call: Call) -> AsyncIterator[lifecycle_pb2.LifecycleServiceUpgradeResponse]:

@@ -26,6 +26,8 @@ from talos_stacks.simulator.machine.views import Pod
 
 _DEFAULT_IMAGE = "ghcr.io/siderolabs/kubelet:v1.36.2"
 
+_PIDS = itertools.count(2000)
+
 
 class KubeletService:
     """Starts and restarts the kubelet of one boot. ``error`` is the reason why it keeps exiting, if it does."""
@@ -151,9 +153,6 @@ class StaticPods:
             versions[CONFIG_FILE_VERSION] = "".join(files)
         flags = extra_flags(session.settings.component(resources.SECTIONS[app]))
         return Pod(app, resources.image_of(session, app), flags, versions)
-
-
-_PIDS = itertools.count(2000)
 
 
 @dataclass

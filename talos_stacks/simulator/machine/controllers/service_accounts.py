@@ -32,6 +32,10 @@ from talos_stacks.simulator.machine.services.endpoints import admin_tls
 _LIFETIME, _RENEWAL = timedelta(hours=6), timedelta(hours=1)
 _ENDPOINTS = ["talos.default"]
 
+_API_VERSION = "talos.dev/v1alpha1"
+_KEY = "config"
+_POLL = 1.0  # real seconds, because certificates expire in real time
+
 
 def issue(ca: CertificateAuthority, roles: Collection[str], now: datetime) -> bytes:
     """Return a talosconfig. It trusts only the issuing CA, has no nodes, and its certificate is not backdated."""
@@ -53,11 +57,6 @@ def is_current(text: bytes, ca: CertificateAuthority, roles: Collection[str], no
         return False
     issued_roles = {name.value for name in certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}
     return issued_roles == set(roles) and _RENEWAL <= certificate.not_valid_after_utc - now <= _LIFETIME
-
-
-_API_VERSION = "talos.dev/v1alpha1"
-_KEY = "config"
-_POLL = 1.0  # real seconds, because certificates expire in real time
 
 
 class ServiceAccounts:

@@ -20,6 +20,16 @@ from talos_stacks.simulator.machine.settings import Settings
 
 _SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
 
+LOG_ON_TALOS = "/var/log/audit/kube/kube-apiserver.log"
+_DEFAULT_RULES = [{"level": "Metadata"}]
+
+NODE_MONITOR_ARGUMENTS = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
+"""Mark a Node as unreachable sooner than the default 50 s, but late enough to tolerate a busy host."""
+Arguments = list[tuple[str, str]]
+"""Flags with their values. A flag with several values is repeated."""
+_FILE_ARGUMENTS = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
+"""Arguments that name files that a simulated machine does not have."""
+
 
 class ComponentFiles:
     """A folder of such files that only its owner can read."""
@@ -108,10 +118,6 @@ def _kubeconfig(address: str, ca: bytes, pair: CertKeyPair) -> Mapping[str, obje
     }
 
 
-LOG_ON_TALOS = "/var/log/audit/kube/kube-apiserver.log"
-_DEFAULT_RULES = [{"level": "Metadata"}]
-
-
 def custom_policy(settings: Settings) -> Document:
     """Return the configured audit policy. Empty for Talos's default one, which the lab omits to save CPU."""
     policy = section(settings.component("apiServer").get("auditPolicy"))
@@ -121,14 +127,6 @@ def custom_policy(settings: Settings) -> Document:
 def log_file(directory: Path) -> Path:
     """Return the audit log in a machine's directory."""
     return directory / "kube-apiserver.audit"
-
-
-NODE_MONITOR_ARGUMENTS = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
-"""Mark a Node as unreachable sooner than the default 50 s, but late enough to tolerate a busy host."""
-Arguments = list[tuple[str, str]]
-"""Flags with their values. A flag with several values is repeated."""
-_FILE_ARGUMENTS = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
-"""Arguments that name files that a simulated machine does not have."""
 
 
 def api_server(session: BootContext, files: ComponentFiles) -> Arguments:

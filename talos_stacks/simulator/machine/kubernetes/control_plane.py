@@ -37,6 +37,30 @@ _FIRST_KINDS = ("Namespace", "CustomResourceDefinition")
 _APPLY = "application/apply-patch+yaml"
 _OK, _CREATED, _NOT_FOUND = 200, 201, 404
 
+_FAULT = "budget-at-zero"
+_PODS = "/api/v1/namespaces/default/pods"
+_BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+_EXISTS, _GONE = (201, 409), (200, 404)
+
+_COMPONENTS: Mapping[str, Callable[[BootContext, ComponentFiles], arguments.Arguments]] = {
+    API_SERVER: arguments.api_server,
+    "kube-controller-manager": arguments.controller_manager,
+    "kube-scheduler": arguments.scheduler,
+}
+_PORTS = {"kube-controller-manager": 10257, "kube-scheduler": 10259}
+_PROBE = tls.insecure_context()
+_PROBE_TIMEOUT = 2.0  # real seconds
+_SECRETS = "/registry/secrets/"
+"""Secrets are encrypted with a key from the machine secrets, which stay out of the lab. An API server that cannot
+decrypt them never becomes ready."""
+_WEBHOOKS = ("/registry/validatingwebhookconfigurations/", "/registry/mutatingwebhookconfigurations/")
+"""Webhooks point to pods that do not really run, so they would reject every write from the lab's machines."""
+_ONCE_WITHOUT_UID = (
+    "/registry/minions/",
+    "/registry/apiextensions.k8s.io/customresourcedefinitions/serviceaccounts.talos.dev",
+)
+"""What the mini API server of releases up to 0.10.0 stored without a UID. The kubelets and Talos create it again."""
+
 
 class ManifestApplier:
     """Applies the manifests once for each configuration of a machine."""
@@ -129,13 +153,7 @@ def _apply_order(obj: Object) -> int:
     return _FIRST_KINDS.index(obj["kind"]) if obj["kind"] in _FIRST_KINDS else len(_FIRST_KINDS)
 
 
-_FAULT = "budget-at-zero"
-_PODS = "/api/v1/namespaces/default/pods"
-_BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
-_EXISTS, _GONE = (201, 409), (200, 404)
-
-
-async def reconcile_blocking_pdbs(simulation: Simulation, control_plane: ControlPlaneProcesses) -> None:
+async def _reconcile_blocking_pdbs(simulation: Simulation, control_plane: ControlPlaneProcesses) -> None:
     """Create the pod and budget for machines with the fault, and delete them for others. The next call retries."""
     for machine in simulation.machines.values():
         has_fault = machine.fault(_FAULT)
@@ -170,25 +188,7 @@ def _name(machine: MachineView) -> str:
     return f"held-{machine.name}"
 
 
-_COMPONENTS: Mapping[str, Callable[[BootContext, ComponentFiles], arguments.Arguments]] = {
-    API_SERVER: arguments.api_server,
-    "kube-controller-manager": arguments.controller_manager,
-    "kube-scheduler": arguments.scheduler,
-}
-_PORTS = {"kube-controller-manager": 10257, "kube-scheduler": 10259}
-_PROBE = tls.insecure_context()
 _PROBE.set_alpn_protocols(["http/1.1"])
-_PROBE_TIMEOUT = 2.0  # real seconds
-_SECRETS = "/registry/secrets/"
-"""Secrets are encrypted with a key from the machine secrets, which stay out of the lab. An API server that cannot
-decrypt them never becomes ready."""
-_WEBHOOKS = ("/registry/validatingwebhookconfigurations/", "/registry/mutatingwebhookconfigurations/")
-"""Webhooks point to pods that do not really run, so they would reject every write from the lab's machines."""
-_ONCE_WITHOUT_UID = (
-    "/registry/minions/",
-    "/registry/apiextensions.k8s.io/customresourcedefinitions/serviceaccounts.talos.dev",
-)
-"""What the mini API server of releases up to 0.10.0 stored without a UID. The kubelets and Talos create it again."""
 
 
 class ControlPlane(ControlPlaneProcesses):
@@ -270,7 +270,7 @@ class ControlPlane(ControlPlaneProcesses):
     async def reconcile(self) -> None:
         """Apply the manifests of the current configuration and the objects of faults, and probe the components."""
         await self._applier.reconcile()
-        await reconcile_blocking_pdbs(self._session.simulation, self)
+        await _reconcile_blocking_pdbs(self._session.simulation, self)
         for name, container in list(self.containers.items()):
             if name != API_SERVER and container.running and not container.ready:
                 container.ready = await self._passes_startup_probe(name)

@@ -26,6 +26,19 @@ Pod = dict[str, Any]
 _LOOPBACK = ("127.0.0.1", "localhost", "::1")
 _SERVER = re.compile(r"server: \"?https://\[?([^\s\]]+)\]?:(\d+)")
 
+_SYNC_INTERVAL = 1.0  # real seconds between two syncs, because the API server runs in real time
+_HEARTBEAT_INTERVAL = 4.0
+"""Real seconds between two status reports. Each one is a write to every etcd member."""
+_JSON = {"content-type": "application/json"}
+_MERGE = {"content-type": "application/strategic-merge-patch+json"}
+_SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
+_CSRS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
+_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+_SYSTEM_PODS = "/api/v1/namespaces/kube-system/pods"
+_ROLE = "node-role.kubernetes.io/"
+_CAPACITY = {"cpu": "4", "memory": "8Gi", "pods": "110"}
+_MIRROR = "kubernetes.io/config.mirror"
+
 
 class _UnreadableError(Exception):
     """The kubelet cannot read a ConfigMap yet. It may do so only once the API server has noticed the pod."""
@@ -58,7 +71,7 @@ class ApiClients:
         for pod in filter(_is_kube_proxy, pods):
             has_services = await self._proxy_connects(pod)
         failing = set()
-        for pod in filter(is_cni_pod, pods):
+        for pod in filter(_is_cni_pod, pods):
             if not await self._plugin_connects(pod, has_services=has_services):
                 failing.add(pod["metadata"]["uid"])
         return failing
@@ -101,7 +114,7 @@ class ApiClients:
         return dict(response.json().get("data") or {})
 
 
-def is_cni_pod(pod: Pod) -> bool:
+def _is_cni_pod(pod: Pod) -> bool:
     """Return whether a pod mounts the CNI configuration directory."""
     paths = (volume.get("hostPath", {}).get("path", "") for volume in pod["spec"].get("volumes", ()))
     return any(path.startswith("/etc/cni") for path in paths)
@@ -110,20 +123,6 @@ def is_cni_pod(pod: Pod) -> bool:
 def _is_kube_proxy(pod: Pod) -> bool:
     """Return whether a pod is kubeadm's kube-proxy, which has its kubeconfig in a ConfigMap of that name."""
     return any(volume.get("configMap", {}).get("name") == "kube-proxy" for volume in pod["spec"].get("volumes", ()))
-
-
-_SYNC_INTERVAL = 1.0  # real seconds between two syncs, because the API server runs in real time
-_HEARTBEAT_INTERVAL = 4.0
-"""Real seconds between two status reports. Each one is a write to every etcd member."""
-_JSON = {"content-type": "application/json"}
-_MERGE = {"content-type": "application/strategic-merge-patch+json"}
-_SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
-_CSRS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
-_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-_SYSTEM_PODS = "/api/v1/namespaces/kube-system/pods"
-_ROLE = "node-role.kubernetes.io/"
-_CAPACITY = {"cpu": "4", "memory": "8Gi", "pods": "110"}
-_MIRROR = "kubernetes.io/config.mirror"
 
 
 class PodlessKubelet:
@@ -281,7 +280,7 @@ class PodlessKubelet:
             await self._controller.reconcile(pods, self._request, network=self.ready)
 
     async def _run_pod(self, pod: dict[str, Any], path: str, *, crashes: bool) -> None:
-        if is_cni_pod(pod):
+        if _is_cni_pod(pod):
             self._has_network = not crashes
         if crashes and (_is_ready(pod) or pod.get("status", {}).get("phase") != "Running"):
             status = _crashing_status(pod, self._host.address)

@@ -27,6 +27,12 @@ _BINDINGS = {
     ),
 }
 
+Object = dict[str, Any]
+_SYSTEM = "kube-system"
+
+_DNS, _PROXY = {"k8s-app": "kube-dns"}, {"k8s-app": "kube-proxy", "tier": "node"}
+_TOLERATE_ALL = [{"operator": "Exists", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
+
 
 def bootstrap_manifests(session: BootContext) -> dict[str, list[dict[str, Any]]]:
     """Return the objects by manifest ID."""
@@ -55,13 +61,6 @@ def bootstrap_manifests(session: BootContext) -> dict[str, list[dict[str, Any]]]
         ]
         for manifest, (name, role, group) in _BINDINGS.items()
     }
-
-
-Object = dict[str, Any]
-_SYSTEM = "kube-system"
-
-_DNS, _PROXY = {"k8s-app": "kube-dns"}, {"k8s-app": "kube-proxy", "tier": "node"}
-_TOLERATE_ALL = [{"operator": "Exists", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
 
 
 def has_manifests(session: BootContext) -> bool:

@@ -13,11 +13,14 @@ from talos_stacks.simulator.machine.pki import issued_by
 from talos_stacks.simulator.machine.services.kubelet import Kubelet
 from talos_stacks.simulator.machine.views import Reports
 
+_PREFIX = "/registry/minions/"
+_NODE = Kind("v1", "Node", namespaced=False)
+
 
 def freeze(session: BootContext) -> None:
     """Keep the current reports of the machine's cluster, until `thaw`."""
     mirror_pods = {component.name: static_pods(session, component.name) for component in STATIC_PODS}
-    reports = Reports(reporting_nodes(session), api_servers(session), mirror_pods)
+    reports = Reports(_reporting_nodes(session), api_servers(session), mirror_pods)
     session.simulation.frozen[session.settings.cluster_key] = reports
 
 
@@ -26,7 +29,7 @@ def thaw(session: BootContext) -> None:
     session.simulation.frozen.pop(session.settings.cluster_key, None)
 
 
-def reporting_nodes(session: BootContext, only: str = "") -> frozenset[str]:
+def _reporting_nodes(session: BootContext, only: str = "") -> frozenset[str]:
     """Return the names of the Nodes whose kubelet is reporting. With ``only``, other Nodes may be left out."""
     if session.frozen:
         return session.frozen.reporting
@@ -62,10 +65,6 @@ def static_pods(session: BootContext, app: str) -> list[dict[str, Any]]:
     return pods
 
 
-_PREFIX = "/registry/minions/"
-_NODE = Kind("v1", "Node", namespaced=False)
-
-
 class Nodes:
     """Reads and writes Nodes through the local etcd member. Any access can raise EtcdError."""
 
@@ -75,7 +74,7 @@ class Nodes:
     async def list_all(self) -> list[dict[str, Any]]:
         """Return every Node with its current Ready condition."""
         stored = await local_etcd(self._session).range(_PREFIX)
-        joined, has_network = reporting_nodes(self._session), self._has_network()
+        joined, has_network = _reporting_nodes(self._session), self._has_network()
         return [self._with_condition(json.loads(value), joined, has_network) for value in stored.values()]
 
     async def revision(self) -> str:
@@ -92,7 +91,7 @@ class Nodes:
         stored = await local_etcd(self._session).get(_PREFIX + name)
         if not stored:
             return None
-        return self._with_condition(json.loads(stored), reporting_nodes(self._session, name), self._has_network())
+        return self._with_condition(json.loads(stored), _reporting_nodes(self._session, name), self._has_network())
 
     async def put(self, name: str, node: Mapping[str, Any]) -> None:
         """Register a Node. An existing Node gets only the new status."""

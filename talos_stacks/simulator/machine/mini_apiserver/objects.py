@@ -19,6 +19,11 @@ _WIDE = ("Internal-IP", "External-IP", "OS-Image", "Kernel-Version", "Container-
 """Shown with ``-o wide`` only."""
 _AGES = ((timedelta(days=1), "d"), (timedelta(hours=1), "h"), (timedelta(minutes=1), "m"))
 
+Object = dict[str, Any]
+
+_NAMESPACE = "kube-system"
+SECRETS = f"/api/v1/namespaces/{_NAMESPACE}/secrets/"
+
 
 def is_requested(headers: Mapping[str, str]) -> bool:
     """Return whether the client requests a Table."""
@@ -40,7 +45,7 @@ def nodes_table(nodes: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
     }
 
 
-def timestamp() -> str:
+def _timestamp() -> str:
     """Return the current time in Kubernetes's format. It is real time, like the clock that kubectl uses for ages."""
     return f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
 
@@ -79,9 +84,6 @@ def _partial(node: Mapping[str, Any]) -> dict[str, Any]:
     return {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": node["metadata"]}
 
 
-Object = dict[str, Any]
-
-
 @dataclass(frozen=True)
 class Kind:
     """A kind of object that is stored as it is sent, without validation, defaults or field managers."""
@@ -110,7 +112,7 @@ NAMESPACE, SECRET = Kind("v1", "Namespace", namespaced=False), Kind("v1", "Secre
 ROLE, ROLE_BINDING = (Kind("rbac.authorization.k8s.io/v1", name) for name in ("Role", "RoleBinding"))
 CLUSTER_ROLE_BINDING = Kind(ROLE.api_version, "ClusterRoleBinding", namespaced=False)
 CONFIG_MAP = Kind("v1", "ConfigMap")
-BUILT_IN = (NAMESPACE, SECRET, CONFIG_MAP, ROLE, ROLE_BINDING, CLUSTER_ROLE_BINDING)
+_BUILT_IN = (NAMESPACE, SECRET, CONFIG_MAP, ROLE, ROLE_BINDING, CLUSTER_ROLE_BINDING)
 DAEMON_SET = Kind("apps/v1", "DaemonSet")
 _TALOS_ACCOUNT = Kind("talos.dev/v1alpha1", "ServiceAccount")
 _DEFINITION = "/lab/serviceaccounts.talos.dev"
@@ -141,7 +143,7 @@ class Objects:
             is_defined = True
         systems = self._session.simulation.storage.layout().systems
         simulated = (Kind(*key) for key, (system, _) in operators.KINDS.items() if system in systems)
-        return (*BUILT_IN, *([_TALOS_ACCOUNT] if is_defined else ()), *([DAEMON_SET] if systems else ()), *simulated)
+        return (*_BUILT_IN, *([_TALOS_ACCOUNT] if is_defined else ()), *([DAEMON_SET] if systems else ()), *simulated)
 
     @property
     def simulated(self) -> operators.Operators:
@@ -209,7 +211,7 @@ def as_stored(kind: Kind, namespace: str, name: str, before: Object, after: Mapp
 
     A rehearsal can restore these objects for a real API server, which cannot update one that has no UID.
     """
-    identity = before.get("metadata") or {"uid": str(uuid.uuid4()), "creationTimestamp": timestamp()}
+    identity = before.get("metadata") or {"uid": str(uuid.uuid4()), "creationTimestamp": _timestamp()}
     metadata = {**after["metadata"], **{key: identity.get(key) for key in ("uid", "creationTimestamp")}}
     metadata |= {"name": name, **({"namespace": namespace} if namespace else {})}
     if kind == DAEMON_SET:
@@ -236,10 +238,6 @@ def merge_patch(old: Any, patch: Any) -> Any:
 def _prefix(kind: Kind, namespace: str) -> str:
     group = f"{kind.group}/" if kind == _TALOS_ACCOUNT else ""
     return f"/registry/{group}{kind.plural}/{f'{namespace}/' if namespace else ''}"
-
-
-_NAMESPACE = "kube-system"
-SECRETS = f"/api/v1/namespaces/{_NAMESPACE}/secrets/"
 
 
 class Tokens:

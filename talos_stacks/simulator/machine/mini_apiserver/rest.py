@@ -23,6 +23,39 @@ from talos_stacks.simulator.machine.mini_apiserver.operators import Operators
 
 _LABEL = re.compile(r"([\w./-]+)(?:==?([\w.-]*)| in \(([\w.-]+)\))?")
 
+_ADMIN = "system:masters"
+_RULES_REVIEW = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
+REVIEWS = (_RULES_REVIEW, "/apis/authentication.k8s.io/v1/selfsubjectreviews")
+"""The paths at which every authenticated user may ask for their own rights and name."""
+_Rule = Mapping[str, Any]
+
+POD, BUDGET = Kind("v1", "Pod"), Kind("policy/v1", "PodDisruptionBudget")
+PATH = re.compile(
+    r"(?:/api|/apis/policy)/v1(?:/namespaces/([^/]+))?/(pods|poddisruptionbudgets)(?:/([^/]+)(/eviction)?)?"
+)
+
+_PATH = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+))?/([^/]+)(?:/([^/]+))?")
+_APPLY, _MERGE = "application/apply-patch+yaml", "application/merge-patch+json"
+_VERBS = {
+    ("GET", False): "list",
+    ("POST", False): "create",
+    ("GET", True): "get",
+    ("PATCH", True): "patch",
+    ("DELETE", True): "delete",
+}
+"""The verbs by HTTP method, and by whether the path names one object."""
+VERBS = sorted(_VERBS.values())
+
+_SHORT_NAMES = {"DaemonSet": "ds", "Pod": "po", "PodDisruptionBudget": "pdb"}
+_NODES = {
+    "name": "nodes",
+    "singularName": "node",
+    "shortNames": ["no"],
+    "namespaced": False,
+    "kind": "Node",
+    "verbs": ["get", "list", "patch"],
+}
+
 
 def unsupported_query_error(query: Mapping[str, str]) -> str:
     """Return an error message for the unsupported part of a query, or an empty string."""
@@ -47,13 +80,6 @@ def _terms(selector: str) -> list[str]:
     return [term.strip() for term in selector.split(",") if term.strip()]
 
 
-ADMIN = "system:masters"
-_RULES_REVIEW = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
-REVIEWS = (_RULES_REVIEW, "/apis/authentication.k8s.io/v1/selfsubjectreviews")
-"""The paths at which every authenticated user may ask for their own rights and name."""
-_Rule = Mapping[str, Any]
-
-
 async def review(objects: Objects, request: Request, path: str) -> Response:
     """Answer a request to one of ``REVIEWS``."""
     body = json.loads(request.body)
@@ -65,7 +91,7 @@ async def review(objects: Objects, request: Request, path: str) -> Response:
     return Response.of({**body, "status": status}, 201)
 
 
-async def is_allowed(objects: Objects, request: Request, verb: str, kind: Kind, namespace: str, name: str) -> bool:
+async def _is_allowed(objects: Objects, request: Request, verb: str, kind: Kind, namespace: str, name: str) -> bool:
     """Return whether the client may do this to an object, or to the collection if ``name`` is empty."""
     needed = {"verbs": verb, "apiGroups": kind.group, "resources": kind.plural}
     return any(
@@ -77,7 +103,7 @@ async def is_allowed(objects: Objects, request: Request, verb: str, kind: Kind, 
 
 async def is_admin(objects: Objects, request: Request) -> bool:
     """Return whether the client may do everything. ``cluster-admin`` is the only ClusterRole that is simulated."""
-    if ADMIN in request.organizations:
+    if _ADMIN in request.organizations:
         return True
     bindings = await objects.list_all(CLUSTER_ROLE_BINDING, "")
     return any(_is_bound(request, binding) and binding["roleRef"]["name"] == "cluster-admin" for binding in bindings)
@@ -101,12 +127,6 @@ def _is_bound(request: Request, binding: Mapping[str, Any]) -> bool:
 
 def _groups(request: Request) -> list[str]:
     return [*request.organizations, "system:authenticated"]
-
-
-POD, BUDGET = Kind("v1", "Pod"), Kind("policy/v1", "PodDisruptionBudget")
-PATH = re.compile(
-    r"(?:/api|/apis/policy)/v1(?:/namespaces/([^/]+))?/(pods|poddisruptionbudgets)(?:/([^/]+)(/eviction)?)?"
-)
 
 
 def serve(operators: Operators, request: Request, path: re.Match[str]) -> Response:
@@ -133,19 +153,6 @@ def serve(operators: Operators, request: Request, path: re.Match[str]) -> Respon
     return Response.of({"kind": f"{kind.name}List", "apiVersion": kind.api_version, "metadata": {}, "items": items})
 
 
-_PATH = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+))?/([^/]+)(?:/([^/]+))?")
-_APPLY, _MERGE = "application/apply-patch+yaml", "application/merge-patch+json"
-_VERBS = {
-    ("GET", False): "list",
-    ("POST", False): "create",
-    ("GET", True): "get",
-    ("PATCH", True): "patch",
-    ("DELETE", True): "delete",
-}
-"""The verbs by HTTP method, and by whether the path names one object."""
-VERBS = sorted(_VERBS.values())
-
-
 @dataclass(frozen=True)
 class Target:
     """What a path names. ``name`` is empty for a collection."""
@@ -170,7 +177,7 @@ class Target:
         kind, verb = self.kind, _VERBS.get((request.method, bool(self.name)))
         if verb is None or (verb != "patch" and "dryRun" in request.query):
             return failure(405, f"this {request.method} request is not simulated")
-        if not await is_allowed(self.objects, request, verb, kind, self.namespace, self.name):
+        if not await _is_allowed(self.objects, request, verb, kind, self.namespace, self.name):
             scope = f'in the namespace "{self.namespace}"' if self.namespace else "at the cluster scope"
             action = f'{verb} resource "{kind.plural}" in API group "{kind.group}" {scope}'
             return failure(403, f'{kind.plural} is forbidden: User "{request.name}" cannot {action}')
@@ -220,17 +227,6 @@ class Target:
 
 def _not_found(kind: Kind, name: str) -> Response:
     return failure(404, f'{kind.plural} "{name}" not found')
-
-
-_SHORT_NAMES = {"DaemonSet": "ds", "Pod": "po", "PodDisruptionBudget": "pdb"}
-_NODES = {
-    "name": "nodes",
-    "singularName": "node",
-    "shortNames": ["no"],
-    "namespaced": False,
-    "kind": "Node",
-    "verbs": ["get", "list", "patch"],
-}
 
 
 def documents(kinds: Sequence[Kind]) -> dict[str, dict[str, Any]]:

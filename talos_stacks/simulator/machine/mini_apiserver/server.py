@@ -28,22 +28,25 @@ from talos_stacks.simulator.machine.views import Container, Pod
 
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
-
-async def publish_cas(session: BootContext, objects: Objects) -> None:
-    """Add the node's client CAs and aggregator CA to those that are already published. Raises EtcdError."""
-    required = {
-        "client-ca-file": session.settings.accepted_kubernetes_cas,
-        "requestheader-client-ca-file": decode_ca(session.settings.cluster.get("aggregatorCA")).crt,
-    }
-
-    def combine(stored: Object) -> Object:
-        data = dict(stored.get("data", {}))
-        for key, pem in required.items():
-            certificates = _CERTIFICATE.findall(data.get(key, "") + pem.decode())
-            data[key] = "".join(f"{certificate}\n" for certificate in dict.fromkeys(certificates))
-        return {"metadata": {}, "data": data}
-
-    await objects.write(CONFIG_MAP, "kube-system", "extension-apiserver-authentication", combine)
+_NODES = "/api/v1/nodes"
+_NODE = f"{_NODES}/"
+_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+_LEASE = f"{_LEASES}/"
+_API_SERVERS = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
+_SYSTEM = "namespaces/kube-system"
+_LISTS = {
+    _NODES: "NodeList",
+    _LEASES: "LeaseList",
+    "/api/v1/configmaps": "ConfigMapList",
+    "/api/v1/persistentvolumes": "PersistentVolumeList",
+    "/api/v1/pods": "PodList",
+    "/apis/policy/v1/poddisruptionbudgets": "PodDisruptionBudgetList",
+    f"/api/v1/{_SYSTEM}/pods": "PodList",
+    f"/apis/apps/v1/{_SYSTEM}/daemonsets": "DaemonSetList",
+    f"/apis/apps/v1/{_SYSTEM}/deployments": "DeploymentList",
+}
+_NOT_FOUND = failure(404, "the server could not find the requested resource")
+_GRACE = 5.0  # real seconds for in-flight requests to finish
 
 
 class _ApiServer(Protocol):
@@ -58,7 +61,7 @@ class _ApiServer(Protocol):
         """Stop gracefully."""
 
 
-async def run_pods(session: BootContext, api: _ApiServer) -> None:
+async def _run_pods(session: BootContext, api: _ApiServer) -> None:
     """Run each pod that the kubelet has polled, and replace it when it changes, until canceled."""
     await session.static_pods.start()
     try:
@@ -115,27 +118,6 @@ async def _start(session: BootContext, api: _ApiServer, pod: Pod) -> None:
     container.ready = True
 
 
-_NODES = "/api/v1/nodes"
-_NODE = f"{_NODES}/"
-_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-_LEASE = f"{_LEASES}/"
-_API_SERVERS = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
-_SYSTEM = "namespaces/kube-system"
-_LISTS = {
-    _NODES: "NodeList",
-    _LEASES: "LeaseList",
-    "/api/v1/configmaps": "ConfigMapList",
-    "/api/v1/persistentvolumes": "PersistentVolumeList",
-    "/api/v1/pods": "PodList",
-    "/apis/policy/v1/poddisruptionbudgets": "PodDisruptionBudgetList",
-    f"/api/v1/{_SYSTEM}/pods": "PodList",
-    f"/apis/apps/v1/{_SYSTEM}/daemonsets": "DaemonSetList",
-    f"/apis/apps/v1/{_SYSTEM}/deployments": "DeploymentList",
-}
-_NOT_FOUND = failure(404, "the server could not find the requested resource")
-_GRACE = 5.0  # real seconds for in-flight requests to finish
-
-
 class KubeApi:
     """The API server of one control plane node. It listens on the node's address and on the VIPs that the node holds.
 
@@ -155,7 +137,7 @@ class KubeApi:
 
     async def run(self) -> None:
         """Run the static pods until canceled."""
-        await run_pods(self._session, self)
+        await _run_pods(self._session, self)
 
     async def listen(self) -> None:
         """Start serving as soon as the address is free and the arguments are valid."""
@@ -355,7 +337,7 @@ class KubeApi:
 
     async def _register(self, request: Request, name: str) -> Response:
         await self._objects.ensure_system_namespaces()
-        await publish_cas(self._session, self._objects)
+        await _publish_cas(self._session, self._objects)
         await self.tokens.ensure_secret()
         if not await self.tokens.is_valid(request.headers.get("authorization", "").removeprefix("Bearer ")):
             return failure(401, "Unauthorized")
@@ -368,3 +350,20 @@ def _has_valid_arguments(session: BootContext) -> bool:
     """Return whether kube-apiserver would start: the first service CIDR must have the IP family of its address."""
     address = next(iter(node_ips(session)), "")
     return bool(address) and (":" in address) is (":" in session.settings.service_subnets[0])
+
+
+async def _publish_cas(session: BootContext, objects: Objects) -> None:
+    """Add the node's client CAs and aggregator CA to those that are already published. Raises EtcdError."""
+    required = {
+        "client-ca-file": session.settings.accepted_kubernetes_cas,
+        "requestheader-client-ca-file": decode_ca(session.settings.cluster.get("aggregatorCA")).crt,
+    }
+
+    def combine(stored: Object) -> Object:
+        data = dict(stored.get("data", {}))
+        for key, pem in required.items():
+            certificates = _CERTIFICATE.findall(data.get(key, "") + pem.decode())
+            data[key] = "".join(f"{certificate}\n" for certificate in dict.fromkeys(certificates))
+        return {"metadata": {}, "data": data}
+
+    await objects.write(CONFIG_MAP, "kube-system", "extension-apiserver-authentication", combine)

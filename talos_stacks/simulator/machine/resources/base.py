@@ -13,6 +13,8 @@ from talos_stacks.simulator.machine.services.status import ServiceContext
 from talos_stacks.simulator.machine.views import UserPodsView
 from talos_stacks.simulator.machine.volume_manager import VolumeManager
 
+Value = int | str | bytes
+
 
 class ResourceContext(ServiceContext, Protocol):
     """The state of a boot session that resources are computed from."""
@@ -98,9 +100,6 @@ class Versions:
             self._current[key] = (content, version + 1)
             self.changed[key] = time.time()
         return self._current[key][1]
-
-
-Value = int | str | bytes
 
 
 def message(*fields: tuple[int, Value]) -> bytes:

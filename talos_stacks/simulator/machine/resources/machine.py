@@ -16,6 +16,8 @@ from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.services.status import services
 
+_MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
+
 
 def _services(session: ResourceContext) -> Iterator[Item]:
     """Yield the running services. The resource of a stopped service is deleted until it starts again."""
@@ -60,9 +62,6 @@ SERVICES: tuple[ResourceType, ...] = (
     ResourceType("KernelCmdlines.runtime.talos.dev", "runtime", ("cmdline",), _cmdline),
     ResourceType("AddressSpecs.net.talos.dev", "network-config", (), _vips),
 )
-
-
-_MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
 
 
 def _machine_config(session: ResourceContext) -> Iterator[Item]:

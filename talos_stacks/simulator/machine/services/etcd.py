@@ -23,29 +23,6 @@ from talos_stacks.simulator.machine.services.etcd_member import (
     peer_url,
 )
 
-
-def advertised_addresses(session: BootContext) -> list[str]:
-    """Return the primary address and those of the loopback link, if ``advertisedSubnets`` selects them."""
-    subnets = session.settings.component("etcd").get("advertisedSubnets")
-    if not subnets:
-        return [session.address]
-    candidates = dict.fromkeys((session.address, *links.loopback_addresses(session.settings.documents)))
-    selected: list[str] = []
-    for subnet in subnets:
-        network = ip_network(subnet.removeprefix("!"), strict=False)
-        matching = [address for address in candidates if ip_address(address) in network]
-        if subnet.startswith("!"):
-            selected = [address for address in selected if address not in matching]
-        else:
-            selected += [address for address in matching if address not in selected]
-    return selected
-
-
-def has_address(session: BootContext, address: str) -> bool:
-    """Return whether any link of the machine has an address."""
-    return address in (*session.addresses, *links.loopback_addresses(session.settings.documents))
-
-
 # Talos's intervals and timeouts, in simulated seconds. The real etcd is polled at most every _POLL real seconds.
 _JOIN_INTERVAL = 3.0
 _JOIN_TIMEOUT = 1800.0  # then the service stays failed until a bootstrap or a reboot
@@ -333,11 +310,11 @@ class Etcd:
 
         On real Talos, a member is cut off from the others while the address that it listens on is gone.
         """
-        urls = [peer_url(address) for address in advertised_addresses(self._session)]
+        urls = [peer_url(address) for address in _advertised_addresses(self._session)]
         if not urls or urls == self._advertised:
             return
         members = await self.local().members()
-        if len(members) > 1 and not has_address(self._session, self._address):
+        if len(members) > 1 and not _has_address(self._session, self._address):
             return
         if any(member.id == self.member and set(member.peer_urls) != set(urls) for member in members):
             await self.local().set_peer_urls(self.member, urls)
@@ -346,3 +323,25 @@ class Etcd:
     def _mark_down(self, reason: str) -> None:
         self._membership.record_down(reason)
         self.healthy = False
+
+
+def _advertised_addresses(session: BootContext) -> list[str]:
+    """Return the primary address and those of the loopback link, if ``advertisedSubnets`` selects them."""
+    subnets = session.settings.component("etcd").get("advertisedSubnets")
+    if not subnets:
+        return [session.address]
+    candidates = dict.fromkeys((session.address, *links.loopback_addresses(session.settings.documents)))
+    selected: list[str] = []
+    for subnet in subnets:
+        network = ip_network(subnet.removeprefix("!"), strict=False)
+        matching = [address for address in candidates if ip_address(address) in network]
+        if subnet.startswith("!"):
+            selected = [address for address in selected if address not in matching]
+        else:
+            selected += [address for address in matching if address not in selected]
+    return selected
+
+
+def _has_address(session: BootContext, address: str) -> bool:
+    """Return whether any link of the machine has an address."""
+    return address in (*session.addresses, *links.loopback_addresses(session.settings.documents))

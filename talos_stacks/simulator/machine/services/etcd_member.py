@@ -13,6 +13,8 @@ from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, PEER_PORT, EtcdClient, EtcdError
 from talos_stacks.simulator.machine.pki import CertificateAuthority, CertKeyPair
 
+_URL_EXISTS = "Peer URLs already exists"
+
 
 def peer_url(address: str) -> str:
     """Return the peer URL of the member at an address."""
@@ -129,9 +131,6 @@ class EtcdProcess:
         """Kill the process, as in a power loss, and delete the keys."""
         await self._child.kill()
         shutil.rmtree(self.pki, ignore_errors=True)
-
-
-_URL_EXISTS = "Peer URLs already exists"
 
 
 async def join(client: EtcdClient, name: str, url: str, on_removed: Callable[[int], None]) -> int:

@@ -27,6 +27,12 @@ from talos_stacks.topology.role import worker_may_set
 
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
+_RETRIES_PER_SECOND = 50
+"""The limit on retries per real second of all kubelets together. Hundreds of kubelets would starve the cluster."""
+_RENEWALS_PER_SECOND = 200
+"""The limit on Lease renewals per real second of all kubelets together."""
+_SHORTEST_GRACE_PERIOD = 5.0  # real seconds, in which a client can mistake a Node that is cut off for a working one
+
 
 def node_spec(settings: Settings) -> dict[str, dict[str, Any]]:
     """Return the desired labels, annotations and taints, each by key."""
@@ -79,13 +85,6 @@ def node_patch(node: Mapping[str, Any], settings: Settings) -> dict[str, Any] | 
 def _taint(key: str, text: str) -> dict[str, str]:
     value, _, effect = text.rpartition(":")
     return {"key": key, **({"value": value} if value else {}), "effect": effect}
-
-
-_RETRIES_PER_SECOND = 50
-"""The limit on retries per real second of all kubelets together. Hundreds of kubelets would starve the cluster."""
-_RENEWALS_PER_SECOND = 200
-"""The limit on Lease renewals per real second of all kubelets together."""
-_SHORTEST_GRACE_PERIOD = 5.0  # real seconds, in which a client can mistake a Node that is cut off for a working one
 
 
 class Kubelet:

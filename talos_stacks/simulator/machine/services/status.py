@@ -14,6 +14,8 @@ from talos_stacks.simulator.machine.views import EtcdView, UserPodsView
 _NEEDS_CONFIG = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
 """Extensions whose service, of the same name, does not start without an ExtensionServiceConfig."""
 
+BOOTING, RUNNING = "booting", "running"
+
 
 class KubeletServiceView(Protocol):
     """The kubelet service: the Unix time of its last start, and the reason why it keeps exiting, if it does."""
@@ -74,7 +76,7 @@ def services(session: ServiceContext) -> tuple[Service, ...]:
     return tuple(sorted(_services(session), key=lambda service: service.id))
 
 
-def waiting_extensions(session: ServiceContext) -> list[str]:
+def _waiting_extensions(session: ServiceContext) -> list[str]:
     """Return the extensions of the running image whose services are waiting for their configuration."""
     names = {name.rpartition("/")[2] for name in extensions_in(session.schematic)} & _NEEDS_CONFIG
     return sorted(names - {document.get("name") for document in session.settings.kind("ExtensionServiceConfig")})
@@ -85,7 +87,7 @@ def _services(session: ServiceContext) -> Iterator[Service]:
     yield from (Service("apid"), Service("auditd"), Service("dashboard", healthy=None))
     if not (session.running or session.cri):  # they keep running while a reboot stops pods: recording timeline-reboot
         return
-    for name in waiting_extensions(session):
+    for name in _waiting_extensions(session):
         yield Service(f"ext-{name}", "Waiting", None, "Waiting for extension service config")
     if session.settings.has_workload_isolation:
         yield Service("sandboxd")
@@ -117,9 +119,6 @@ def _kubelet(session: ServiceContext) -> Service:
     return Service("kubelet", state, None, message, started)
 
 
-BOOTING, RUNNING = "booting", "running"
-
-
 def unmet_conditions(session: ServiceContext) -> tuple[tuple[str, str], ...]:
     """Return the unmet conditions as (name, reason). Talos checks them only in the booting and running stages."""
     return tuple(_unmet(session)) if session.stage in (BOOTING, RUNNING) else ()
@@ -132,7 +131,7 @@ def are_services_up(session: ServiceContext) -> bool:
     """
     etcd = session.etcd is not None and (session.etcd.healthy or session.etcd.bootstrap_failed)
     core_is_up = session.cri and session.kubelet.running and (etcd or not session.settings.is_control_plane)
-    return core_is_up and not waiting_extensions(session)
+    return core_is_up and not _waiting_extensions(session)
 
 
 def _unmet(session: ServiceContext) -> Iterator[tuple[str, str]]:

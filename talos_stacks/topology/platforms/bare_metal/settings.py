@@ -22,6 +22,8 @@ _FINGERPRINT = r"[0-9A-Fa-f]{2}(:?[0-9A-Fa-f]{2}){31}"
 _parse_fingerprint = matching(_FINGERPRINT, "a SHA-256 fingerprint", "use the 64 digits that `doctor` shows")
 _CERTIFICATES = rf"(\s*{CERTIFICATE.pattern})+\s*"
 
+EXAMPLE_DISK = {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}
+
 
 def _parse_url(raw: object) -> str:
     url = parse_https(raw)
@@ -92,9 +94,6 @@ class Bmc(Model):
         if self.fingerprint and self.ca:
             reject("has both fingerprint and ca", "remove one of them", hidden=True)
         return self
-
-
-EXAMPLE_DISK = {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}
 
 
 class BareMetalNode(Node):

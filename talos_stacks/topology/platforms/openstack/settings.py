@@ -16,6 +16,8 @@ from talos_stacks.topology.unknown_values import OutputKind
 MIN_DISK_GIB = 10
 """The smallest system disk that Talos supports."""
 
+Policy = Literal["anti-affinity", "soft-anti-affinity"]
+
 
 class BootVolume(Model):
     """A boot volume, for flavors that have no disk or whose disk is lost with the host."""
@@ -84,9 +86,6 @@ class OpenStackNode(Node):
     def system_disk_size(self) -> int | None:
         """The boot volume size, if the node sets its own."""
         return self.boot_volume.size if self.boot_volume else None
-
-
-Policy = Literal["anti-affinity", "soft-anti-affinity"]
 
 
 class User(Model):

@@ -42,7 +42,7 @@ _MAPPING_NAME = matching(
 )
 
 
-def parse_cpu(raw: object) -> str:
+def _parse_cpu(raw: object) -> str:
     """Parse a Proxmox VE CPU type that Talos can boot on."""
     if type(raw) is int:
         reject("is not a CPU type", "set the number of CPUs with a node's key cores")
@@ -55,7 +55,7 @@ def parse_cpu(raw: object) -> str:
     return cpu
 
 
-def parse_mapping(raw: object) -> str:
+def _parse_mapping(raw: object) -> str:
     """Parse a PCI resource mapping name. Reject a raw PCI address, which an API token may not use."""
     name = text(raw, "a resource mapping name")
     if re.fullmatch(r"([0-9a-fA-F]{4}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}(\.[0-9a-fA-F])?", name):
@@ -67,13 +67,15 @@ def parse_mapping(raw: object) -> str:
     return _MAPPING_NAME(raw)
 
 
-Cpu = Annotated[str, *typed(parse_cpu, "x86-64-v2-AES", anyOf=[{"enum": list(_CPUS)}, {"pattern": f"^{_CUSTOM_CPU}$"}])]
+Cpu = Annotated[
+    str, *typed(_parse_cpu, "x86-64-v2-AES", anyOf=[{"enum": list(_CPUS)}, {"pattern": f"^{_CUSTOM_CPU}$"}])
+]
 ScsiController = Literal["virtio-scsi-single", "virtio-scsi-pci"]
 """The controllers on which Talos can tell a disk's slot."""
 Vlan = Annotated[Integer, Field(ge=1, le=4094)]
 CacheMode = Literal["none", "directsync", "writethrough", "writeback", "unsafe"]
 DiskSlot = Annotated[Integer, Field(ge=1, le=30)]
-Mapping = Annotated[str, *typed(parse_mapping, "", _MAPPING)]
+Mapping = Annotated[str, *typed(_parse_mapping, "", _MAPPING)]
 Slot = Annotated[
     str,
     *typed(matching("|".join(_SLOTS), "a PCI slot", "use hostpci0 to hostpci15, or remove the key"), enum=list(_SLOTS)),
@@ -278,7 +280,7 @@ class ProxmoxNode(Node):
         return self.disk_size
 
 
-def parse_image_format(raw: object) -> str:
+def _parse_image_format(raw: object) -> str:
     """Parse a disk image format that Proxmox can import directly."""
     image_format = text(raw, "an image format")
     if image_format.endswith(".xz"):
@@ -288,7 +290,7 @@ def parse_image_format(raw: object) -> str:
     return image_format
 
 
-def parse_pool(raw: object) -> str:
+def _parse_pool(raw: object) -> str:
     """Parse the name of a resource pool, as ``verify_poolname`` in pve-access-control does."""
     pool = text(raw, "a pool name")
     if not re.fullmatch(r"[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+){0,2}", pool):
@@ -301,8 +303,8 @@ def starts_with_letter(pool: str) -> bool:
     return pool.rpartition("/")[2][:1].isalpha()
 
 
-Pool = Annotated[str, *typed(parse_pool, minLength=1)]
-ImageFormat = Annotated[str, *typed(parse_image_format, enum=["qcow2", "raw"])]
+Pool = Annotated[str, *typed(_parse_pool, minLength=1)]
+ImageFormat = Annotated[str, *typed(_parse_image_format, enum=["qcow2", "raw"])]
 
 
 class ProxmoxSettings(Platform):

@@ -37,6 +37,12 @@ Identifier = Annotated[
     str, *typed(matching(_IDENTIFIER, "a PostgreSQL identifier", _IDENTIFIER_HINT), "app", _IDENTIFIER)
 ]
 
+OUTPUT = "foundation"
+"""The name of the stack output."""
+
+_GATEWAY = ("foundation", "gateway")
+_SUBNET = ("foundation", "network", "subnet")
+
 
 def _validate_size_step(size: int) -> int:
     if size % _SIZE_STEP:
@@ -198,10 +204,6 @@ def registry_name(foundation: Foundation) -> str:
     return f"{foundation.name}-{foundation.project[:8]}"
 
 
-OUTPUT = "foundation"
-"""The name of the stack output."""
-
-
 class NetworkOutput(Model):
     """The private network. ``id`` is prefixed with the region."""
 
@@ -266,11 +268,7 @@ def check_outputs(foundation: Foundation, raw: object) -> None:
         raise TopologyError([Finding.at(path, foundation.network.subnet, message, "fix one of them")])
 
 
-_GATEWAY = ("foundation", "gateway")
-_SUBNET = ("foundation", "network", "subnet")
-
-
-def check_network_present(foundation: Foundation) -> Iterator[Finding]:
+def _check_network_present(foundation: Foundation) -> Iterator[Finding]:
     """Require a network for the gateway, which would route nothing, and for the database, which would be public."""
     for name in ("gateway", "database"):
         if getattr(foundation, name) and not foundation.network:
@@ -278,7 +276,7 @@ def check_network_present(foundation: Foundation) -> Iterator[Finding]:
             yield Finding.at(("foundation", name), NOTHING, message, hint)
 
 
-def check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
+def _check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
     """Reject creation settings on a resource that has an ID, because an existing resource is not modified."""
     for path, part in _parts(foundation):
         for name in part.creation_fields if part.id else ():
@@ -288,7 +286,7 @@ def check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
                 yield Finding.at((*path, key), NOTHING, message, "remove one of them")
 
 
-def check_new_gateway(foundation: Foundation) -> Iterator[Finding]:
+def _check_new_gateway(foundation: Foundation) -> Iterator[Finding]:
     """Require a public and a private address for a new gateway."""
     gateway, network = foundation.gateway, foundation.network
     if not gateway or not network or gateway.id:
@@ -301,13 +299,13 @@ def check_new_gateway(foundation: Foundation) -> Iterator[Finding]:
         yield Finding.at((*_GATEWAY, "inside"), NOTHING, message, f"use a free address, such as {network.subnet[2]}")
 
 
-def check_gateway_zone(foundation: Foundation) -> Iterator[Finding]:
+def _check_gateway_zone(foundation: Foundation) -> Iterator[Finding]:
     """Reject a gateway in a zone where Scaleway offers none."""
     if foundation.gateway:
         yield from check_offers_gateways(("foundation", "zone"), foundation.zone)
 
 
-def check_private_addresses(foundation: Foundation) -> Iterator[Finding]:
+def _check_private_addresses(foundation: Foundation) -> Iterator[Finding]:
     """Require private addresses to be unique, inside the subnet and not reserved by Scaleway."""
     if not foundation.network:
         return
@@ -321,7 +319,7 @@ def check_private_addresses(foundation: Foundation) -> Iterator[Finding]:
         yield Finding.at(path, address, "is also the gateway's address", "use another address")
 
 
-def check_fixed_database_address(foundation: Foundation) -> Iterator[Finding]:
+def _check_fixed_database_address(foundation: Foundation) -> Iterator[Finding]:
     """Warn about a fixed database address, which Scaleway's IPAM, DNS and routing do not know."""
     if foundation.database and foundation.database.address:
         message = "is unknown to Scaleway's IPAM, so it may be unreachable or be given to a load balancer"
@@ -346,12 +344,12 @@ def _parts(foundation: Foundation) -> Iterator[tuple[Path, Part]]:
 
 
 RULES: tuple[Rule[Foundation], ...] = (
-    Rule(check_network_present, reads=(("foundation", "network"),)),
-    Rule(check_existing_resources),
-    Rule(check_new_gateway, reads=((*_GATEWAY, "*"), _SUBNET)),
-    Rule(check_gateway_zone, reads=(("foundation", "zone"),)),
-    Rule(check_private_addresses, reads=(_SUBNET,)),
-    Rule(check_fixed_database_address, warning=True),
+    Rule(_check_network_present, reads=(("foundation", "network"),)),
+    Rule(_check_existing_resources),
+    Rule(_check_new_gateway, reads=((*_GATEWAY, "*"), _SUBNET)),
+    Rule(_check_gateway_zone, reads=(("foundation", "zone"),)),
+    Rule(_check_private_addresses, reads=(_SUBNET,)),
+    Rule(_check_fixed_database_address, warning=True),
 )
 
 

@@ -22,6 +22,17 @@ _ID_HINT = "use the ID that `scw ... list` shows, without a zone or region prefi
 
 Id = Annotated[str, *typed(matching(_ID, "a Scaleway ID", _ID_HINT), "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", _ID)]
 
+_ZONE = r"[a-z]{2}-[a-z]{3}-[1-9]"
+_BUCKET = r"[a-z0-9]([a-z0-9-]{1,61}[a-z0-9])"
+_BUCKET_HINT = "use 3 to 63 lowercase letters, digits and hyphens"
+
+Zone = Annotated[str, *typed(matching(_ZONE, "a Scaleway zone", "use a zone such as fr-par-1"), "fr-par-1", _ZONE)]
+Bucket = Annotated[str, *typed(matching(_BUCKET, "a valid bucket name", _BUCKET_HINT), "talos-images", _BUCKET)]
+Policy = Literal["enforced", "optional"]
+_ZONE_COUNTS = {"fr-par": 3, "it-mil": 1, "nl-ams": 3, "pl-waw": 3}
+"""The number of zones in each region, according to terraform-provider-scaleway 2.81.0."""
+_USUAL_ZONE_COUNT = 3
+
 
 class RootVolume(Model):
     """The volume that an Instance boots from."""
@@ -98,18 +109,6 @@ def volume_entries(node: ScalewayNode) -> list[tuple[str, Path, BlockVolume]]:
     ephemeral: list[tuple[Path, BlockVolume]] = [(("ephemeral",), node.ephemeral)] if node.ephemeral else []
     volumes = [*ephemeral, *((("volumes", name), volume) for name, volume in node.volumes.items())]
     return [(f"{node.name}-{key_path[-1]}", key_path, volume) for key_path, volume in volumes]
-
-
-_ZONE = r"[a-z]{2}-[a-z]{3}-[1-9]"
-_BUCKET = r"[a-z0-9]([a-z0-9-]{1,61}[a-z0-9])"
-_BUCKET_HINT = "use 3 to 63 lowercase letters, digits and hyphens"
-
-Zone = Annotated[str, *typed(matching(_ZONE, "a Scaleway zone", "use a zone such as fr-par-1"), "fr-par-1", _ZONE)]
-Bucket = Annotated[str, *typed(matching(_BUCKET, "a valid bucket name", _BUCKET_HINT), "talos-images", _BUCKET)]
-Policy = Literal["enforced", "optional"]
-_ZONE_COUNTS = {"fr-par": 3, "it-mil": 1, "nl-ams": 3, "pl-waw": 3}
-"""The number of zones in each region, according to terraform-provider-scaleway 2.81.0."""
-_USUAL_ZONE_COUNT = 3
 
 
 def region_of(zone: str) -> str:
