@@ -9,11 +9,7 @@ import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal, next_patch
 from tests.e2e.support.talosctl import reset, upgrade
-from tests.e2e.support.upgrades import (
-    assert_converged,
-    cluster_on,
-    installations,
-)
+from tests.e2e.support.upgrades import assert_converged, cluster_on, installations
 from tests.versions import DEFAULT
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]

@@ -10,13 +10,7 @@ from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Topology
-from tests.machineconfig.stacks import (
-    IN_FIELDS,
-    errors_and_warnings,
-    raw,
-    rendered,
-    write,
-)
+from tests.machineconfig.stacks import IN_FIELDS, errors_and_warnings, raw, rendered, write
 from tests.versions import DEFAULT
 
 IN_BOTH_FORMS = pytest.mark.parametrize("versions", [DEFAULT, IN_FIELDS], ids=["documents", "fields"])

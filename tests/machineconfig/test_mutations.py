@@ -17,16 +17,7 @@ from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, r
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
 from tests.machineconfig.queries import IN_BOTH_FORMS, document, one_line, plan_errors
-from tests.machineconfig.stacks import (
-    IN_FIELDS,
-    OLD,
-    PATCHES,
-    VARIANTS,
-    errors_and_warnings,
-    raw,
-    stack,
-    write,
-)
+from tests.machineconfig.stacks import IN_FIELDS, OLD, PATCHES, VARIANTS, errors_and_warnings, raw, stack, write
 from tests.topology.stacks import clusters
 from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT, KUBERNETES, TALOS
 

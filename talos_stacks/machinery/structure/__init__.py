@@ -11,16 +11,7 @@ from typing import Any
 
 from talos_stacks.machinery.releases.compatibility import SUPPORT
 from talos_stacks.machinery.releases.versions import Release
-from talos_stacks.machinery.structure.notation import (
-    AnyMap,
-    Field,
-    ListOf,
-    MapOf,
-    Scalar,
-    Struct,
-    Type,
-    read_tables,
-)
+from talos_stacks.machinery.structure.notation import AnyMap, Field, ListOf, MapOf, Scalar, Struct, Type, read_tables
 
 MINORS = tuple((talos.major, talos.minor) for talos in SUPPORT)
 

@@ -11,15 +11,7 @@ from talos_stacks.lifecycle.node.annotations import CORDON, TALOSCTL_CORDON
 from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from talos_stacks.state.report import ProgramReport, send
-from tests.lifecycle.node.outages import (
-    every_operation,
-    outage_of,
-    raise_alarm,
-    refusal,
-    run,
-    stall_kubernetes,
-    steps,
-)
+from tests.lifecycle.node.outages import every_operation, outage_of, raise_alarm, refusal, run, stall_kubernetes, steps
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError
 from tests.memory_cluster.storage import CEPH_CHECKS, Ceph
