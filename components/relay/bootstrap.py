@@ -17,7 +17,6 @@ from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import ETCD, Condition, Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, combine_errors, poll_until, wait
-from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.content import fingerprints, format_cas, has_other_cas
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.revision import revisions_after, revisions_after_any_restore, with_new_revision
@@ -82,13 +81,15 @@ class Recovery:
 
     async def start(self, node: Node, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Restore the snapshot on the bootstrap node. Raises NotReady, TalosError or SnapshotError."""
+        from talos_stacks.lifecycle.snapshots.restore import bootstrap_from_snapshot  # not needed in a preview
+
         with self.storage.reading(self.source) as file:
             snapshot = SnapshotFile(file, self.identity)
             database = await asyncio.to_thread(snapshot.check)
             bind_input(_INPUT, database.sha256)
             pulumi.log.info(f"{node.name}: starting etcd from {self.source} (sha256 {database.sha256[:16]})")
             source = with_new_revision(snapshot, wait_options.report)
-            await restore.bootstrap_from_snapshot(node, source, credentials, wait_options=wait_options)
+            await bootstrap_from_snapshot(node, source, credentials, wait_options=wait_options)
         await self._finish(node, revisions_after(source.revision), credentials, wait_options)
 
     async def resume(self, node: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:

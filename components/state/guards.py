@@ -191,7 +191,7 @@ async def check_new_credential(
         return False
     if topology and PlatformApi.of_topology(topology) != PlatformApi.of_topology(with_deployed_api(topology, state)):
         return True  # The credential is not meant for the server in the state.
-    from talos_stacks.engine.credential_copies import find_access_problem
+    from talos_stacks.engine.credential_access import find_access_problem  # slow to import
 
     problem = await find_access_problem(StateIndex.of_deployment(with_inputs({"resources": resources}, logins)))
     if problem and problem.is_denied:

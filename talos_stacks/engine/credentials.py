@@ -12,11 +12,10 @@ from typing import Any
 
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import ONLY_STATE
+from talos_stacks.engine.credential_access import AccessProblem, find_access_problem
 from talos_stacks.engine.credential_copies import (
-    AccessProblem,
     Inputs,
     StackCredentials,
-    find_access_problem,
     own_providers,
     renewed_certificates,
     replaced_logins,

@@ -19,7 +19,7 @@ from talos_stacks.cli.commands.up import planning
 from talos_stacks.clients import scaleway
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
-from talos_stacks.engine import command, credential_copies, credentials, recovery, update_preview
+from talos_stacks.engine import command, credential_access, credentials, recovery, update_preview
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
@@ -288,8 +288,8 @@ def test_program_rejects_a_credential_that_cannot_see_the_machines(scene, monkey
 @on("openstack")
 def test_program_checks_the_new_identity_and_only_warns_without_an_answer(scene, monkeypatch):
     scene.replace()
-    find = AsyncMock(return_value=credential_copies.AccessProblem("no answer", is_denied=False))
-    monkeypatch.setattr(credential_copies, "find_access_problem", find)
+    find = AsyncMock(return_value=credential_access.AccessProblem("no answer", is_denied=False))
+    monkeypatch.setattr(credential_access, "find_access_problem", find)
     monkeypatch.setattr(pulumi.log, "warn", warn := Mock())
     scene.deployment.preview(scene.cluster)
     checked = reveal(find.call_args.args[0].only("pulumi:providers:openstack").inputs)
@@ -434,7 +434,7 @@ def test_destroy_does_not_log_in_for_every_provider_of_the_user(scene, reason):
     else:
         for item in resources:
             item.get("inputs", {}).pop("applicationCredentialSecret", None)
-    assert asyncio.run(credential_copies.find_access_problem(StateIndex(resources), must_delete=True)) is None
+    assert asyncio.run(credential_access.find_access_problem(StateIndex(resources), must_delete=True)) is None
     assert not scene.hosts
 
 

@@ -13,7 +13,7 @@ from talos_stacks.cli.commands import cost
 from talos_stacks.cli.commands.import_ import tofu
 from talos_stacks.cli.commands.new.questions import _BY_PLATFORM
 from talos_stacks.core import tokens
-from talos_stacks.engine import credential_copies
+from talos_stacks.engine import credential_access
 from talos_stacks.engine.tools.plugins import PLUGIN_PACKAGES
 from talos_stacks.simulator.image_factory import images
 from talos_stacks.simulator.machine import hardware
@@ -88,7 +88,7 @@ def platforms_with_provider(kind):
         f"delete_orphan in talos_stacks/platforms/{name}/orphans.py": member(
             f"talos_stacks.platforms.{name}.orphans", "delete_orphan"
         ),
-        "_PROBES in talos_stacks/engine/credential_copies.py": package in credential_copies._PROBES,
+        "_PROBES in talos_stacks/engine/credential_access.py": package in credential_access._PROBES,
         "_PLATFORMS in the import command's tofu.py": any(
             module.__name__.endswith(f".{name}") for module in tofu._PLATFORMS
         ),

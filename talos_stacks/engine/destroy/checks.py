@@ -11,7 +11,8 @@ from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import CHECK_DELETION
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.core.progress import WARNING_PREFIX
-from talos_stacks.engine.credential_copies import find_access_problem, renewed_certificates
+from talos_stacks.engine.credential_access import find_access_problem
+from talos_stacks.engine.credential_copies import renewed_certificates
 from talos_stacks.engine.preview import run_program
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
