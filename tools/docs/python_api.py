@@ -13,18 +13,12 @@ from tools.docs.formatting import prose, table
 PACKAGES = {
     "talos_stacks": ("talos_stacks", "talos_stacks.components.exports"),
     "talos_stacks.topology": ("talos_stacks.topology.exports",),
+    "talos_stacks.topology.stackfile": ("talos_stacks.topology.stackfile",),
+    "talos_stacks.machineconfig": ("talos_stacks.machineconfig",),
+    "talos_stacks.machinery": ("talos_stacks.machinery.exports",),
     **{
         f"talos_stacks.{name}": (f"talos_stacks.{name}",)
-        for name in [
-            "topology.stackfile",
-            "machineconfig",
-            "machinery",
-            "findings",
-            "clients.talos",
-            "clients.kubernetes",
-            "clients.scaleway",
-            "migration.talos",
-        ]
+        for name in ["findings", "clients.talos", "clients.kubernetes", "clients.scaleway", "migration.talos"]
     },
 }
 """The public packages, and the modules that list their exports."""

@@ -111,7 +111,7 @@ def test_only_image_ref_splits_image_references():
     """The port of Talos's validation keeps Talos's own, looser parsing."""
     split = re.compile(r'(?:image|installer)[^.\n]*\.r?(?:partition|split)\("[@:]"')
     found = {name for name, text in sources() if split.search(text)}
-    assert found == {"talos_stacks/machinery/releases/versions.py", "talos_stacks/machinery/validate.py"}
+    assert found == {"talos_stacks/machinery/releases/versions.py", "talos_stacks/machinery/validation.py"}
 
 
 @pytest.mark.parametrize("name", HAND_WRITTEN_TABLES)
