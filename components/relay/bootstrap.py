@@ -103,7 +103,7 @@ class Recovery:
     async def _finish(
         self, node: Addressable, expected: range, credentials: Credentials, wait_options: WaitOptions
     ) -> None:
-        from talos_stacks.lifecycle.snapshots.restore import finish_restore  # not needed in a preview
+        from talos_stacks.lifecycle.snapshots.proof import finish_restore  # not needed in a preview
 
         running = await finish_restore(node, expected, credentials, wait_options=wait_options)
         if not running.is_restored:

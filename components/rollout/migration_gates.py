@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.cluster import wait_to_join
 from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import poll_until, warn
-from talos_stacks.lifecycle.kubeadm_removal.revert import find_vip_holder
+from talos_stacks.lifecycle.health.vip import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node
 

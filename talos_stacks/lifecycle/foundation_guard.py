@@ -1,8 +1,8 @@
 """Inputs of the Guard resource, which keeps a Scaleway foundation while a cluster uses its private network.
 
-1. Every cluster tags the IP addresses that it reserves in the network with its stack name (``spec``).
+1. Every cluster tags the IP addresses that it reserves in the network with its stack name.
 2. The Guard resource depends on the whole foundation, so Pulumi deletes it first.
-3. The guard lists the tagged addresses, and fails if there are any (``check``).
+3. The guard lists the tagged addresses, and fails if there are any.
 
 An update reaches the guard only after it has replaced a gateway, so the program runs the same check beforehand.
 """

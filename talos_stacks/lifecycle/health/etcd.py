@@ -187,8 +187,7 @@ async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
         status = await running_status(client, service)
         if status is None:
             return replace(view, leaderless=True, problem=WAITS_FOR_QUORUM, hint=logs)
-        view = replace(view, status=status, member_id=status.member_id)
-        view = replace(view, is_leader=status.leader == status.member_id, leaderless=not status.leader)
+        view = replace(view, status=status, member_id=status.member_id, leaderless=not status.leader)
         # Talos lists the members only on a voter that has a leader. kubeadm's etcd is queried directly.
         if not status.is_learner and (status.leader or not view.has_talos):
             view = replace(view, members=await client.etcd_members(local=True))

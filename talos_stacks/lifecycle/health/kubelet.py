@@ -1,12 +1,6 @@
-"""Check the kubelet: that it runs the current configuration and renews its Lease, and why a component exited.
+"""Check the kubelet: that it runs the current configuration, and why a component exited.
 
 Talos restarts the kubelet whenever its spec or its secrets (CAs, bootstrap token, endpoint) change.
-
-Nothing else shows in time that a node is cut off from the API servers: Talos keeps reporting it as ready, and its Node
-stays Ready for most of a minute. The kubelet renews the Lease when it starts, and then after each quarter of
-nodeLeaseDurationSeconds. It retries a failure within 7 s. It writes the time of its own clock, and it writes the
-duration only when it creates the Lease.
-Source: pkg/kubelet/kubelet.go and component-helpers/apimachinery/lease/controller.go of Kubernetes.
 """
 
 import contextlib

@@ -24,7 +24,6 @@ class NodeView:
         problem: Why the member is not up. ``hint`` is the hint for that.
         responds: The node responds and may still have its data. False in maintenance mode, where the data is lost.
         in_file: The node is a control plane in the stack file, as opposed to an unknown member.
-        is_leader: The member reports that it is the leader.
         has_talos: False for a kubeadm machine, whose name and address a Talos node may take over.
         status: The member's own status. Unlike ``members``, it is available without a leader.
         leaderless: The member is running and has no leader.
@@ -40,7 +39,6 @@ class NodeView:
     hint: str = ""
     responds: bool = True
     in_file: bool = True
-    is_leader: bool = False
     has_talos: bool = True
     status: EtcdStatus | None = None
     leaderless: bool = False

@@ -4,14 +4,17 @@ Talos keeps the VIP on a node whose API server is down, even permanently. It giv
 and then queues for it behind the other control planes. Restarting the kubelet leaves all pods running.
 """
 
+import asyncio
 import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
 
+from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.errors import NotReady, TalosError
 from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
+from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.lifecycle.health.conditions import Condition, Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
 from talos_stacks.lifecycle.health.unmet import Unknown
@@ -50,6 +53,15 @@ async def holds_vip(client_pool: ClientPool, machine: Addressable) -> bool:
     """Return whether a node has the VIP now. Raises TalosError."""
     addresses = await (await client_pool.client(machine)).resources("network-config", "AddressSpecs.net.talos.dev")
     return any(name.startswith("vip/") for name in addresses)
+
+
+async def find_vip_holder(vip: str, addresses: Sequence[str]) -> str | None:
+    """Return the address whose API server presents the same certificate as the VIP, if there is one."""
+    requests = (https.certificate(address, KUBERNETES_API_PORT) for address in (vip, *addresses))
+    vip_certificate, *certificates = await asyncio.gather(*requests)
+    if vip_certificate is None or vip_certificate not in certificates:
+        return None
+    return addresses[certificates.index(vip_certificate)]
 
 
 def _moved(peers: Sequence[Addressable]) -> Condition:

@@ -1,18 +1,17 @@
 """Return kubeadm machines to service after a removal that did not finish, and name what only the operator can undo."""
 
-import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.openstack import Cloud
-from talos_stacks.clients.talos import Credentials, NotReady, https
+from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.members import EtcdCluster
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, Report, WaitOptions, warn
+from talos_stacks.lifecycle.health.vip import find_vip_holder
 from talos_stacks.lifecycle.kubeadm_removal.machine import (
     REMOVAL,
     PoolMember,
@@ -28,16 +27,6 @@ from talos_stacks.lifecycle.workload.record import records_on
 from talos_stacks.platforms.clients import UntrustedError, platform_client
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import KubeadmNode, Topology
-
-
-async def find_vip_holder(vip: str, addresses: Sequence[str]) -> str | None:
-    """Return the address whose API server presents the same certificate as the VIP, if there is one."""
-    requests = (https.certificate(address, KUBERNETES_API_PORT) for address in (vip, *addresses))
-    vip_certificate, *certificates = await asyncio.gather(*requests)
-    if vip_certificate is None or vip_certificate not in certificates:
-        return None
-    return addresses[certificates.index(vip_certificate)]
-
 
 _REJOIN = "to go back, reinstall the machine and join it again (docs/reference/kubeadm-migration.md#go-back)"
 _RETRY = "then run `talos-stacks recover`"

@@ -7,10 +7,8 @@ The operating system releases the lock of a killed program, so a request never r
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from filelock import Timeout
-
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.node.etcd_member import cluster_lock, release_and_remove
+from talos_stacks.lifecycle.locks import cluster_lock, is_held, release_and_remove
 
 _SUFFIX = "-pause"
 
@@ -28,10 +26,4 @@ def request_pause(credentials: Credentials) -> Iterator[None]:
 
 def is_pause_requested(credentials: Credentials) -> bool:
     """Return whether the program asks for a pause."""
-    lock = cluster_lock(credentials, _SUFFIX)
-    try:
-        lock.acquire()
-    except Timeout:
-        return True
-    release_and_remove(lock)
-    return False
+    return is_held(cluster_lock(credentials, _SUFFIX))

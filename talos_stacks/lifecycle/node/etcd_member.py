@@ -1,17 +1,11 @@
-"""One control plane's etcd membership: query it, and end it once the quorum check allows that.
-
-A file lock that stops the program and its provider from each taking down a control plane. See ADR 33.
-"""
+"""One control plane's etcd membership: query it, and end it once the quorum check allows that."""
 
 import contextlib
-import hashlib
-import tempfile
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import replace
-from pathlib import Path
 
-from filelock import BaseFileLock, FileLock, Timeout
+from filelock import Timeout
 
 from talos_stacks.clients.talos import Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
@@ -22,6 +16,7 @@ from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.identity import require_own_member
 from talos_stacks.lifecycle.health.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
+from talos_stacks.lifecycle.locks import cluster_lock, release_and_remove
 from talos_stacks.lifecycle.node.spec import NodeTask
 
 
@@ -29,7 +24,7 @@ from talos_stacks.lifecycle.node.spec import NodeTask
 async def quorum_lock(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> AsyncIterator[None]:
     """Hold the cluster's lock, from before the quorum check until other checks can see the node going down.
 
-    The operating system releases the lock if its holder is killed. Raises NotReady.
+    It stops the program and its provider from each taking down a control plane. See ADR 33. Raises NotReady.
     """
     lock = cluster_lock(credentials)
 
@@ -46,20 +41,6 @@ async def quorum_lock(machine: Addressable, credentials: Credentials, wait_optio
         yield
     finally:
         release_and_remove(lock)
-
-
-def cluster_lock(credentials: Credentials, suffix: str = "") -> BaseFileLock:
-    """Return a non-blocking lock that this machine's processes for one cluster share."""
-    name = hashlib.sha256(credentials.ca).hexdigest()[:16]
-    return FileLock(Path(tempfile.gettempdir(), f"talos-stacks-{name}{suffix}.lock"), mode=0o666, blocking=False)
-
-
-def release_and_remove(lock: BaseFileLock) -> None:
-    """Release a lock and remove its file, if the lock is held."""
-    if lock.is_locked:  # Since 3.21, filelock retries if it has locked a removed file.
-        with suppress(OSError):  # The file may belong to another user.
-            Path(lock.lock_file).unlink()
-    lock.release()
 
 
 _TRANSIENT = ("unhealthy cluster", "not enough started members", "no leader", "server stopped")

@@ -9,5 +9,5 @@
 7. If the node retires, wait for the health checks. The workload may need a replaced node in order to recover.
 
 ``steps`` picks the next step from the observed state, and ``run`` carries it out. When the whole cluster is destroyed,
-the machines are only reset. ``queue`` orders several retirements.
+the machines are only reset. ``order`` orders several retirements.
 """

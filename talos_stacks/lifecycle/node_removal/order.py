@@ -1,24 +1,15 @@
-"""Order the removals of one update, because Pulumi starts its deletions together and in no particular order.
-
-Pulumi runs no hook before such a deletion. But it first diffs each resource that has an input from the machine, with
-that input unknown (``calculateDependentReplacements`` in pkg/resource/deploy/step_generator.go), and deletes nothing
-if a diff fails. So the Membership's diff fails unless the program holds this lock.
-"""
+"""Order the removals of one update, because Pulumi starts its deletions together and in no particular order."""
 
 import asyncio
 import contextlib
-import hashlib
-import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
-from pathlib import Path
 from typing import Any
 
-from filelock import BaseFileLock, FileLock, Timeout
+from filelock import BaseFileLock, Timeout
 
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.node.etcd_member import release_and_remove
+from talos_stacks.lifecycle.locks import is_held, release_and_remove, shared_lock
 from talos_stacks.state.properties import MACHINE
 
 ARRIVAL_SECONDS = 2.0
@@ -63,12 +54,18 @@ class RetirementQueue:
                 self._changed.notify_all()
 
 
-@contextmanager
+@contextlib.contextmanager
 def machine_turn(membership: Mapping[str, Any]) -> Iterator[None]:
-    """Allow the deletion of the machine in a Membership's outputs. The permission ends with this process too."""
+    """Allow the deletion of the machine in a Membership's outputs. The permission ends with this process too.
+
+    Pulumi runs no hook before it deletes a machine in order to replace it. But it first diffs each resource that has an
+    input from the machine, with that input unknown (``calculateDependentReplacements`` in
+    pkg/resource/deploy/step_generator.go), and deletes nothing if a diff fails. So the Membership's diff fails unless
+    the program holds this lock.
+    """
     lock = _lock(membership)
     try:
-        with suppress(Timeout):  # A preview runs beside this process.
+        with contextlib.suppress(Timeout):  # A preview runs beside this process.
             lock.acquire()
         yield
     finally:
@@ -77,12 +74,8 @@ def machine_turn(membership: Mapping[str, Any]) -> Iterator[None]:
 
 def require_turn(membership: Mapping[str, Any]) -> None:
     """Raise OperationError unless the program allows the deletion."""
-    lock = _lock(membership)
-    try:
-        lock.acquire()
-    except Timeout:
+    if is_held(_lock(membership)):
         return
-    release_and_remove(lock)
     raise OperationError(
         f"{membership['node']}: Pulumi would delete its machine before it creates the new one, and the cluster cannot"
         " do without the node now. If the machine has delete_before_replace=True, replace only one machine per update,"
@@ -94,5 +87,4 @@ def require_turn(membership: Mapping[str, Any]) -> None:
 
 def _lock(membership: Mapping[str, Any]) -> BaseFileLock:
     key = " ".join(str(membership.get(name)) for name in ("node", "address", MACHINE))
-    name = hashlib.sha256(key.encode()).hexdigest()[:16]
-    return FileLock(Path(tempfile.gettempdir(), f"talos-stacks-{name}-turn.lock"), mode=0o666, blocking=False)
+    return shared_lock(key.encode(), "-turn")

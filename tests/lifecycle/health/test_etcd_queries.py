@@ -28,7 +28,7 @@ async def views(memory, control_planes=None):
 
 async def test_healthy_members_are_up_and_one_leads(memory):
     found = (await views(memory)).values()
-    assert [view.is_leader for view in found] == [True, False, False]
+    assert [view.status.leader == view.status.member_id for view in found] == [True, False, False]
     assert all(view.up and len(view.members) == 3 and not view.leaderless for view in found)
 
 

@@ -76,7 +76,7 @@ async def test_members_are_read_without_the_talos_api(cluster: Lab) -> None:
         members = EtcdCluster.of(await etcd.views(client_pool, machines(cluster)))
         assert sorted(member.name for member in members.members if member.up) == list(PLANES)
         assert len(members.voters) == 3 and [*members.doubts()] == []
-        assert sum(view.is_leader for view in members.views) == 1
+        assert sum(view.status.leader == view.status.member_id for view in members.views) == 1
         client = await client_pool.client(machines(cluster)[0])
         snapshot = b"".join([chunk async for chunk in client.etcd_snapshot()])
         assert len(snapshot) % 512 == 32, "a database and its hash"

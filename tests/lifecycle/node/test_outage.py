@@ -8,9 +8,10 @@ import pytest
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.kubeadm_removal.machine import Power
+from talos_stacks.lifecycle.locks import cluster_lock
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import COMMAND
-from talos_stacks.lifecycle.node.etcd_member import EtcdMembership, cluster_lock
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from talos_stacks.lifecycle.workload.spec import SKIP, Check, HealthChecks
 from tests.lifecycle.kubeadm_removal.migration import serve_tokens

@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.gen.resources_pb2 import ExtensionStatusSpec
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.node.etcd_member import cluster_lock
+from talos_stacks.lifecycle.locks import cluster_lock
 from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.lifecycle.node.outages import (

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.node.etcd_member import cluster_lock, quorum_lock, release_and_remove
+from talos_stacks.lifecycle.locks import cluster_lock, release_and_remove
+from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 
 
 def lock(memory, **credentials):
