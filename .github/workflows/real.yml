@@ -43,7 +43,7 @@ jobs:
         run: |
           pulumi=$(.venv/bin/python -m talos_stacks.simulator.tools pulumi)
           dirname "$pulumi" >>"$GITHUB_PATH"
-          version=$(.venv/bin/python -c 'from talos_stacks.cli.deployed import plugins; print(plugins.package_version())')
+          version=$(.venv/bin/python -c 'from talos_stacks.engine.tools import plugins; print(plugins.package_version())')
           .venv/bin/talos-stacks pulumi plugin install resource talos "$version" --server github://api.github.com/pulumiverse
         env:
           TALOS_STACKS_GO_FALLBACK: "off"

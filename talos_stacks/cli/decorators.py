@@ -14,12 +14,13 @@ from typing import Any, TypeAlias
 import click
 from click import ParameterSource
 
-from talos_stacks.cli.errors import CliError, describe_error
 from talos_stacks.cli.options import Options, prepare_project, project_folder, selected_organization, stack_for_hints
 from talos_stacks.cli.usage import Documented
 from talos_stacks.core.console.hints import address_command, hints_for
 from talos_stacks.core.console.terminal import colorize, print_progress
 from talos_stacks.core.environment import StackName, use_organization
+from talos_stacks.core.errors import CliError
+from talos_stacks.engine.errors import describe_error
 from talos_stacks.engine.tools.sources import use_project
 from talos_stacks.project import stack_names
 

@@ -85,7 +85,7 @@ def resolve_project(options: Options) -> Path:
 
     Raises CliError if that is not a project, or if its Pulumi.yaml is invalid.
     """
-    from talos_stacks.cli.project import projectfile
+    from talos_stacks.engine.workspace import projectfile
 
     folder = project_folder(options)
     projectfile.check(folder)

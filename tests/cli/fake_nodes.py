@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.engine.cluster.running_configs import RunningConfig
+from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.machinery import Bundle
 from talos_stacks.state.deployed import DeployedState

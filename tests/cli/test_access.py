@@ -12,10 +12,9 @@ import yaml
 from cryptography import x509
 
 from talos_stacks.cli.commands import access
-from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.engine import stack_file, stack_state
+from talos_stacks.engine import audit, stack_file, stack_state
 from talos_stacks.machinery import Bundle, generate_secrets
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import load

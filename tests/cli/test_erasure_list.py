@@ -9,8 +9,8 @@ from markdown_it import MarkdownIt
 from talos_stacks.cli.commands.preview import all_stacks, markdown, text
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import planning
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import Page, html
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.engine.erasures import Erasure

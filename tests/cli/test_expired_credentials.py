@@ -10,7 +10,7 @@ from talos_stacks.components.nodes.openstack.provider import connection
 
 from talos_stacks.cli.commands.comment import host
 from talos_stacks.cli.commands.up import summary
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.clients.openstack import Cloud, CloudError
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.engine import stack_file
+from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.state.deployed import AppliedConfig
 from tests.cli.states import deployed_state
 from tests.docs.outputs import assert_documented

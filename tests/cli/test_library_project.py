@@ -2,9 +2,9 @@
 
 from types import SimpleNamespace
 
-from talos_stacks.cli.project import projectfile
 from talos_stacks.engine import stack_state
 from talos_stacks.engine.stack import project_name
+from talos_stacks.engine.workspace import projectfile
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.project import is_project
 from talos_stacks.state import StateIndex

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 import yaml
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES

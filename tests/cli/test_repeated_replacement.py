@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine.flags import flag_values
 from talos_stacks.engine.invocation import is_targeted

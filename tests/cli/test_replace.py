@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import pytest
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine.launcher import Result
 from talos_stacks.engine.replacements import urns_to_replace

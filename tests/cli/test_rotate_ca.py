@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.main import main
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
 from talos_stacks.engine import stack_state as state

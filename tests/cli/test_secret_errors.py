@@ -59,6 +59,6 @@ def test_generation_error_with_real_secrets_is_not_quoted(
     def reject(_: object) -> str:
         raise ConfigError("refused: correcthorse")
 
-    monkeypatch.setattr("talos_stacks.cli.configs.rendered_configs.generate_configuration", reject)
+    monkeypatch.setattr("talos_stacks.engine.configs.rendered_configs.generate_configuration", reject)
     code, out, err = run("diff", "--node", "lab-controlplane-01")
     assert (code, out) == (1, "") and "lab-controlplane-01: the config is invalid" in err and "correcthorse" not in err

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.engine.saved_plans import digest_files
 from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.workspace.editing import set_cluster_value
 from talos_stacks.simulator.lab.history import digest_inputs
 from tests.advice.reading import named_in
 from tests.cli.raise_contract.support import UNAVOIDABLE

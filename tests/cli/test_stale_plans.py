@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine import command as wrapper
 from talos_stacks.state.resource import SIGNATURE_KEY

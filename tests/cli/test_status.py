@@ -13,10 +13,10 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.cli.commands.status import evaluate
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_state as state
+from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.machinery.releases.compatibility import CommunitySupport
@@ -60,7 +60,7 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
     monkeypatch.setattr("talos_stacks.engine.stack_state.from_resources", lambda *_: stack_state)
     monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: stack_state)
     monkeypatch.setattr(
-        "talos_stacks.cli.configs.rendered_configs.PreparedStack.final", lambda _, node: applied[node.name]
+        "talos_stacks.engine.configs.rendered_configs.PreparedStack.final", lambda _, node: applied[node.name]
     )
     shutil.rmtree(runner.folder / "patches")
     shutil.copytree(ROOT / "patches", runner.folder / "patches", ignore=shutil.ignore_patterns("node", "zone"))

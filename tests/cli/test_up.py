@@ -10,8 +10,8 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, CONFIRMED_ERASURES, CONFIRMED_INPUTS, LAB_PREFIX

@@ -8,7 +8,7 @@ import pytest
 
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import planning, stack_update
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import WITHOUT_ETCD
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind

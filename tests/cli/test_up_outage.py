@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm

@@ -7,9 +7,9 @@ import pytest
 
 from talos_stacks.cli.commands.up import options, order_gate
 from talos_stacks.cli.commands.up.order_gate import Readiness
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.engine_output import EngineOutput
 from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.internal_variables import DEADLINE
 from talos_stacks.lifecycle.rollout import deadline
 from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, TimeLimitReached

@@ -12,8 +12,8 @@ from unittest.mock import patch
 
 import pytest
 
-from talos_stacks.cli.deployed.update import run_update
 from talos_stacks.cli.output.progress import View
+from talos_stacks.cli.output.pulumi_run import run_update
 from talos_stacks.core import progress
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.secrets.masking import MASK, add_secrets

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.workspace.editing import write_stack_files
 
 STACK = "# prod\nconfig:\n  talos-stacks:cluster:\n    name: prod\n"
 FILES = {"Pulumi.prod.yaml": STACK, "patches/all/71-prod.yaml.j2": "machine: {}\n"}

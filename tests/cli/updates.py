@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.engine.launcher import Launch
 

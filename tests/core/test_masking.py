@@ -16,7 +16,6 @@ from talos_stacks.components.runtime.messages import address_messages
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.deployed import each_stack
 from talos_stacks.cli.output.html_report import Page
 from talos_stacks.cli.output.html_report import html as html_report
 from talos_stacks.cli.output.progress.engine_output import message_of
@@ -36,6 +35,7 @@ from talos_stacks.core.secrets.masking import (
     masked_streams,
 )
 from talos_stacks.engine.plugin.server import Plugin, _plain_errors
+from talos_stacks.engine.workspace import each_stack
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
 from tests.components.mocked import run_program

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.project.write_files import write_all
 from tests.projects import files_added_by_git
 
 

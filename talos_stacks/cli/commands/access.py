@@ -12,11 +12,10 @@ from pathlib import Path
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, node_option, output_option, stack_option
-from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.core.console.terminal import print_progress, print_unmasked
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine import stack_state
+from talos_stacks.engine import audit, stack_state
 from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.cluster.node_ports import note_closed_ports
 from talos_stacks.machinery import talosconfig

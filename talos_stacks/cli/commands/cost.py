@@ -7,10 +7,10 @@ from typing import Any, Protocol
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, selected_stacks
-from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.core.console.terminal import format_table, print_json, print_result
 from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.workspace.foundations import read_foundation
 from talos_stacks.platforms.bill import Bill, Part, PriceList
 from talos_stacks.platforms.scaleway import cost as scaleway_cost
 from talos_stacks.topology import Topology

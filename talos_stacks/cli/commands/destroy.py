@@ -12,11 +12,10 @@ import click
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed.update import UpdateResult, new_log, run_update
 from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.plan_text import describe_kind
-from talos_stacks.cli.project.checks import conflicts_with_other_stacks
+from talos_stacks.cli.output.pulumi_run import UpdateResult, new_log, run_update
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.terminal import colorize, print_progress, print_result, printable
@@ -40,6 +39,7 @@ from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.pending_operations import confirm_recovery, pending_operations
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.updates import give_up, revoke_unused_consent
+from talos_stacks.engine.workspace.checks import conflicts_with_other_stacks
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.project import StackRef

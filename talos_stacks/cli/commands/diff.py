@@ -8,17 +8,6 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.configs.compare import (
-    NodeDifference,
-    diff_node,
-    is_real_change,
-    one_sided_nodes,
-    rendered_side,
-    running_and_rendered,
-)
-from talos_stacks.cli.configs.render_folders import RenderedConfig, RenderedStack, SecretDifference, diff_secrets
-from talos_stacks.cli.configs.render_folders import read as read_folders
-from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.decorators import (
     PATH,
     SINGLE_STACK,
@@ -37,6 +26,17 @@ from talos_stacks.engine.cluster import running_configs
 from talos_stacks.engine.cluster.context import accepted_credentials
 from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.cluster.running_configs import RunningConfig
+from talos_stacks.engine.configs.compare import (
+    NodeDifference,
+    diff_node,
+    is_real_change,
+    one_sided_nodes,
+    rendered_side,
+    running_and_rendered,
+)
+from talos_stacks.engine.configs.render_folders import RenderedConfig, RenderedStack, SecretDifference, diff_secrets
+from talos_stacks.engine.configs.render_folders import read as read_folders
+from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.health.installation import reconfigure_hint

@@ -6,13 +6,13 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, selected_stacks
 from talos_stacks.core.console.terminal import colorize, print_json, print_verbatim
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.formats import has_secret_object
 from talos_stacks.core.trees import map_strings, walk
+from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.machineconfig.final_config import SampledPaths
 from talos_stacks.machineconfig.paths import (

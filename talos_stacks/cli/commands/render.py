@@ -11,7 +11,13 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.configs.render_folders import (
+from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
+from talos_stacks.cli.options import Options, resolve_project, selected_stacks
+from talos_stacks.core.console import terminal_clock
+from talos_stacks.core.console.terminal import print_json, print_result, warn
+from talos_stacks.core.errors import CliError
+from talos_stacks.core.trees import once_per_object
+from talos_stacks.engine.configs.render_folders import (
     BOOTSTRAP_FILE,
     FINAL,
     MANIFEST,
@@ -23,13 +29,7 @@ from talos_stacks.cli.configs.render_folders import (
     format_secrets,
     write,
 )
-from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
-from talos_stacks.cli.options import Options, resolve_project, selected_stacks
-from talos_stacks.core.console import terminal_clock
-from talos_stacks.core.console.terminal import print_json, print_result, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.core.trees import once_per_object
+from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
@@ -189,7 +189,9 @@ def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, 
         origins = prepared.origins(node) if options.origins else None
         secret_paths: Iterable[DocumentPath] = ()
         if options.show_secrets:
-            from talos_stacks.cli.configs.compare import rendered_side  # imports the modules for diffs, which is slow
+            from talos_stacks.engine.configs.compare import (
+                rendered_side,  # imports the modules for diffs, which is slow
+            )
 
             secret_paths = rendered_side(prepared, node, final).secret_paths
         elif origins:

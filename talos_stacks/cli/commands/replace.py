@@ -6,13 +6,13 @@ from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.core import tokens
 from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import WITHOUT_ETCD
 from talos_stacks.engine import backend, updates
+from talos_stacks.engine.cluster.bmcs import power_cycle_environment
 from talos_stacks.engine.labs import resume_command
 from talos_stacks.engine.replacements import ReplacementMarker, urns_to_replace
 from talos_stacks.engine.stack_file import StackFile

@@ -10,7 +10,6 @@ from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.cli.project.editing import set_cluster_value
 from talos_stacks.core import tokens
 from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.errors import CliError
@@ -18,6 +17,7 @@ from talos_stacks.engine import stack_state
 from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.labs import pulumi_config_file, resume_command
 from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.workspace.editing import set_cluster_value
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster

@@ -16,11 +16,18 @@ from talos_stacks.findings import Path as ConfigPath
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.contracts.manual import ManualStep
-from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, as_plain, as_template, rewrite_patch
+from talos_stacks.machineconfig.contracts.patch_rewrite import (
+    RewriteOptions,
+    as_plain,
+    as_template,
+    form_for,
+    rewrite_patch,
+)
 from talos_stacks.machineconfig.contracts.whole_config import carry_over, unconverted_fields
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.final_config import generate_args
-from talos_stacks.machineconfig.model import parse
+from talos_stacks.machineconfig.layers import is_imported_patch, layer_folders
+from talos_stacks.machineconfig.model import parse, project_path
 from talos_stacks.machineconfig.paths import Documents, leaves
 from talos_stacks.machineconfig.placeholder import (
     has_placeholder,
@@ -44,6 +51,7 @@ from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.talos.topics import CLEARED, is_scope_condition
 from talos_stacks.migration.talos.writing import SecretCollector
 from talos_stacks.migration.yaml_writer import Expression, SecretReference
+from talos_stacks.project.lock import is_linked
 from talos_stacks.topology import Node, Topology
 
 _STRING = r'"(?:\\.|[^"\\\n])*"'
@@ -190,3 +198,18 @@ class _References(SecretCollector):
             name, is_quoted = found
             return SecretReference(name, is_number=not is_quoted)
         return self._by_text.get(value, value) if isinstance(value, str) else value
+
+
+def derivable_files(project: Path, plan: Plan) -> dict[str, str]:
+    """Return the template of each imported patch to which nobody has added logic, by its path in the project."""
+    topology, sources, files = plan.topology, Sources(project / "patches"), {}
+    rendered = {patch for patches in plan.patches.values() for patch in patches}
+    folders = dict.fromkeys(folder for node in topology.nodes for folder in layer_folders(topology, node))
+    for folder in filter(is_import_folder, folders):
+        for source, path in sources.own_files(folder).items():
+            name = project_path(source)
+            if is_imported_patch(topology, name) and not is_linked(project, name):
+                template = form_for(sources.text(path).rstrip() + "\n", topology.versions.contract)
+                if is_derivable(topology.name, template, [patch for patch in rendered if patch.source == source]):
+                    files[name] = template
+    return files

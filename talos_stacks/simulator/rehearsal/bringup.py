@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass, replace
 from shlex import quote
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.internal_variables import LAB_PREFIX

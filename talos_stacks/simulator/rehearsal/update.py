@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import replace
 from typing import Any
 
-from talos_stacks.cli.deployed.update import UpdateResult, run_update
+from talos_stacks.cli.output.pulumi_run import UpdateResult, run_update
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.internal_variables import REHEARSAL_BASE

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.cli.commands.up import all_stacks, order_gate
 from talos_stacks.cli.commands.up.order_gate import Readiness
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.internal_variables import LAB_PREFIX
 from tests.checkout import ROOT
 from tests.cli.many_stacks.support import write_stacks

@@ -6,9 +6,9 @@ import pytest
 
 from talos_stacks.cli.commands.up import order_gate
 from talos_stacks.cli.commands.up.order_gate import Readiness
-from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.backend import History
+from talos_stacks.engine.workspace.stack_order import StackOrder
 from tests.cli.many_stacks.support import write_stacks
 
 START = 1_000_000.0

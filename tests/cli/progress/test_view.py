@@ -14,11 +14,11 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks.cli.commands.up import summary
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row
 from talos_stacks.cli.output.progress.view import PlainDisplay
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.progress import activity, importing, still_waiting

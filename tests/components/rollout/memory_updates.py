@@ -22,8 +22,8 @@ from talos_stacks.components.rollout.machine_change import PowerBehavior
 from talos_stacks.components.update.unfinished_update import reject_obstacles
 
 from talos_stacks.cli.commands.up import summary
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.rows import Progress
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.clients.talos import ApplyMode
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED

@@ -8,12 +8,12 @@ from subprocess import CompletedProcess
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.network import check_static_address
 
-from talos_stacks.cli.commands.raise_contract.files import write
-from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.main import main
 from talos_stacks.engine import backend
+from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.contracts.file_edits import write
 from talos_stacks.machineconfig.contracts.meaning import meaning
 from talos_stacks.machineconfig.contracts.proof import find_differences
 from talos_stacks.machineconfig.diff import compare, normalize_configs

@@ -7,18 +7,18 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.commands.raise_contract.files import write
-from talos_stacks.cli.commands.raise_contract.imported import derivable_files
-from talos_stacks.cli.commands.raise_contract.plan import RaisePlan, plan_raise, target_contract
 from talos_stacks.cli.commands.raise_contract.report import report_text
+from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.contracts.file_edits import write
 from talos_stacks.machineconfig.contracts.meaning import meaning
 from talos_stacks.machineconfig.contracts.proof import find_differences
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.talos import SourcePatch
+from talos_stacks.migration.talos.rederive import derivable_files
 from tests.migration.talos.clusters import MANIFEST, NAME, PLAIN, STATIC, OlderCluster
 from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs
 from tests.migration.talos.imported import Imported, import_example

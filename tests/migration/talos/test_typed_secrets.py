@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.configs.compare import is_real_change, running_and_rendered
-from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.main import main
+from talos_stacks.engine.configs.compare import is_real_change, running_and_rendered
+from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig.diff import compare
 from tests.machineconfig.stacks import write

@@ -14,7 +14,7 @@ equivalent:
     '__init__ unprotected pulumi.Output.secret(bundle)': It derives from the original bundle, which MachineSecrets always marks.
     '__init__ unprotected pulumi.Output.secret(credentials)': They derive from the original credentials, which MachineSecrets always marks.
     'kubeconfig unprotected pulumi.Output.secret( pulumi.Output.all(self._rotated, origi': It derives from the original kubeconfig and the outputs of RotatedSecrets, which are all secret.
-  talos_stacks/cli/deployed/update.py:
+  talos_stacks/cli/output/pulumi_run.py:
     'run_update always process.stdin': A piped process always has a standard input. The condition narrows its type.
   talos_stacks/machineconfig/redaction.py:
     '_redacted always below': Without a path to redact, the document is only copied.

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import Journal, JournalEvent

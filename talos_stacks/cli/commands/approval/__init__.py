@@ -8,9 +8,9 @@ from talos_stacks.cli.commands.approval.workflow_run import PlanId, WorkflowRun,
 from talos_stacks.cli.commands.comment.host import GitHostError, client_for_ci
 from talos_stacks.cli.decorators import command, stack_option
 from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.workspace.stack_order import StackOrder
 from talos_stacks.project import StackRef
 
 _ABOUT = """Tie an approval in GitHub Actions to the plans that were reviewed. pipelines/run calls this command.

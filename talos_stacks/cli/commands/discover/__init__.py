@@ -23,7 +23,6 @@ from talos_stacks.cli.commands.discover.settings import ask_for_disk
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.options import Options, selected_stack, selected_stack_ref
-from talos_stacks.cli.project.write_files import write_inventory
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.console.terminal import print_progress, print_result, print_verbatim, warn
 from talos_stacks.core.errors import CliError
@@ -33,6 +32,7 @@ from talos_stacks.engine.cluster import running_configs
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import join_names
 from talos_stacks.project.inventory import file_name
+from talos_stacks.project.write_files import write_inventory
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.role import ROLES

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.project.editing import save_cluster
 from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.workspace.editing import save_cluster
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.role import ROLES
 

@@ -19,10 +19,10 @@ from talos_stacks.cli.commands.doctor.machine import (
 from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes, check_proxy
 from talos_stacks.cli.commands.doctor.platform import check_platform
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
-from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, named_stack, resolve_project
 from talos_stacks.core.console.terminal import colorize, print_json, print_result
+from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.stack_state import export_if_possible, with_program_topology

@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Iterator
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
-from talos_stacks.cli.deployed.bmcs import read_secrets, stack_with_bmcs
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend
+from talos_stacks.engine.cluster.bmcs import read_secrets, stack_with_bmcs
 from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, plural
 from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit

@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Iterator
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import find_in_any_namespace
 from talos_stacks.clients.talos import Credentials, NotReady
@@ -15,6 +14,7 @@ from talos_stacks.engine.cluster import running_configs
 from talos_stacks.engine.cluster.context import accepted_credentials
 from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.cluster.unfinished import find_open_records
+from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Location, join_names, merge_by_node
 from talos_stacks.lifecycle.health.polling import ONE_TRY

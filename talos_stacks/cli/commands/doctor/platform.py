@@ -8,12 +8,12 @@ from functools import partial
 from importlib import import_module
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice
-from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend
 from talos_stacks.engine.labs import is_inside_lab
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.engine.workspace.foundations import read_foundation
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.platforms.checks import Access
 from talos_stacks.platforms.trust import check_platform_trust

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import Finding, Location, Severity
 from talos_stacks.topology import Topology

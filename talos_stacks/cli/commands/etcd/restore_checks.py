@@ -10,10 +10,10 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from talos_stacks.cli.deployed import audit
 from talos_stacks.core.console.terminal import print_progress, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.formats.records import former_checkpoint_name
+from talos_stacks.engine import audit
 from talos_stacks.engine.cluster.context import ClusterContext
 from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import content, settings

@@ -10,14 +10,14 @@ import click
 
 from talos_stacks.cli.commands.import_.final_check import check_before_writing, check_kept_stack_file, stack_secrets
 from talos_stacks.cli.commands.kubeadm.options import finding_json, new_stack_option
-from talos_stacks.cli.configs.compare import NodeDifference, running_and_rendered
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.decorators import PATH, Decorator, combine, output_option
 from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.engine import backend
+from talos_stacks.engine.configs.compare import NodeDifference, running_and_rendered
+from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.workspace.editing import write_stack_files
 from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.placeholder import machine_secrets

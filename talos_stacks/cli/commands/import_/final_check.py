@@ -7,12 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from talos_stacks.cli.commands.check import check_stack
-from talos_stacks.cli.project.projectfile import FILE as PROJECT_FILE
-from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core import limits
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.workspace.projectfile import FILE as PROJECT_FILE
+from talos_stacks.engine.workspace.stack_check import check_stack
 from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.machineconfig.sources import Sources
@@ -20,6 +19,7 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos import ImportedCluster
 from talos_stacks.project import PROJECT
+from talos_stacks.project.write_files import write_all
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 

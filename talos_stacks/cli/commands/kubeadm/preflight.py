@@ -10,7 +10,6 @@ import click
 from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, finding_json, read_objects, shared_options
 from talos_stacks.cli.commands.kubeadm.reading import STDIN, collect_from_cluster
 from talos_stacks.cli.decorators import PATH, command, output_option
-from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Severity
@@ -25,6 +24,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     remediation_files,
 )
 from talos_stacks.project.texts import read_input
+from talos_stacks.project.write_files import write_all
 
 _EXIT_FINDINGS = 2
 _EVIDENCE = r"""

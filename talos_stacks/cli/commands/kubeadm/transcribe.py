@@ -16,8 +16,8 @@ from talos_stacks.cli.commands.kubeadm.options import (
 )
 from talos_stacks.cli.commands.kubeadm.reading import from_cluster
 from talos_stacks.cli.decorators import PATH, command, output_option
-from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.engine.workspace.editing import write_stack_files
 from talos_stacks.findings import plural
 from talos_stacks.migration.kubeadm import addons
 from talos_stacks.migration.kubeadm import convert as cloud

@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.project.user_config import hold_user_config, read_user_config
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import PRIVATE, replace_file
+from talos_stacks.engine.user_config import hold_user_config, read_user_config
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load

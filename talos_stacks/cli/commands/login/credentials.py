@@ -16,10 +16,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.project.user_config import hold_user_config, read_user_config
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import PRIVATE, replace_file
+from talos_stacks.engine.user_config import hold_user_config, read_user_config
 from talos_stacks.findings import join_names
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.clients import certificate_expiry

@@ -25,14 +25,15 @@ from talos_stacks.cli.commands.new.questions import (
 )
 from talos_stacks.cli.decorators import PATH, command
 from talos_stacks.cli.options import Options
-from talos_stacks.cli.project.write_files import write_inventory, write_stack_files
 from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.workspace.editing import write_stack_files
 from talos_stacks.findings import did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import StackRef, is_project
 from talos_stacks.project.environment import link_environment
+from talos_stacks.project.write_files import write_inventory
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 

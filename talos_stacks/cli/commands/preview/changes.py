@@ -7,12 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 
 from talos_stacks.cli.commands.preview.summary import Preview, plan_of, step_kinds
-from talos_stacks.cli.configs.rendered_configs import stack_file_origin
 from talos_stacks.core import tokens
 from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import preview, update_preview
 from talos_stacks.engine.backend import pulumi_executable
+from talos_stacks.engine.configs.rendered_configs import stack_file_origin
 from talos_stacks.engine.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
 from talos_stacks.engine.passphrase import ask_for_passphrase

@@ -1,20 +1,16 @@
-"""`talos-stacks raise-contract`: move a stack to the next contract, without changing what its nodes do.
-
-``plan`` builds and proves the result in a scratch copy of the project, from ``patches`` and ``stack_file``. Nothing is
-written until the user has seen the ``report``.
-"""
+"""`talos-stacks raise-contract`: move a stack to the next contract, without changing what its nodes do."""
 
 from collections.abc import Sequence
 
 import click
 
-from talos_stacks.cli.commands.raise_contract.files import write
-from talos_stacks.cli.commands.raise_contract.plan import plan_raise, target_contract
 from talos_stacks.cli.commands.raise_contract.report import report_text
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.options import Options, selected_stack
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.core.console.terminal import print_result
+from talos_stacks.engine.contract_raise.plan import plan_raise, target_contract
+from talos_stacks.machineconfig.contracts.file_edits import write
 
 _ABOUT = """Raise versions.contract by one minor version. This changes the stack file and your patches, and needs no
 state and no network. Commit the result, and roll it out with `up`.

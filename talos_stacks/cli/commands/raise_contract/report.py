@@ -5,15 +5,15 @@ import shlex
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from talos_stacks.cli.commands.raise_contract.files import Edit
-from talos_stacks.cli.commands.raise_contract.patches import ManualEdit
-from talos_stacks.cli.commands.raise_contract.plan import RaisePlan
 from talos_stacks.cli.commands.update.report import diff_lines, section
 from talos_stacks.core.console.hints import DATA, address_command
 from talos_stacks.core.console.terminal import colorize
 from talos_stacks.core.secrets.formats import PRIVATE_KEY
+from talos_stacks.engine.contract_raise.patches import ManualEdit
+from talos_stacks.engine.contract_raise.plan import RaisePlan
 from talos_stacks.findings import join_names, plural, show
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.contracts.file_edits import Edit
 from talos_stacks.machineconfig.contracts.patch_rewrite import condition
 from talos_stacks.machineconfig.contracts.proof import Difference
 from talos_stacks.machineconfig.model import PATCH, parse

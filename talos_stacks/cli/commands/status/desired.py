@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 
-from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare_with
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import ClusterContext
+from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare_with
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.installation import RECONFIGURE

@@ -12,15 +12,15 @@ from talos_stacks.cli.commands.status.desired import DIFFERS
 from talos_stacks.cli.commands.status.display import clear_screen, load_desired
 from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.cli.commands.status.exports import Export
-from talos_stacks.cli.deployed.each_stack import Unreadable, read_each
 from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.core.console.terminal import colorize, format_cell, format_table, print_json, print_result, warn
 from talos_stacks.engine import backend
 from talos_stacks.engine.cluster.context import run_async
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_state import NotDeployedError, with_program_topology
+from talos_stacks.engine.workspace.each_stack import Unreadable, read_each
+from talos_stacks.engine.workspace.stack_order import StackOrder
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.settings import storage_for

@@ -10,11 +10,11 @@ from talos_stacks.cli.commands.up.options import deadline_environment, migrate_e
 from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.options import selected_stack
 from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.backend import pulumi_executable, pulumi_stack
+from talos_stacks.engine.cluster.bmcs import power_cycle_environment
 from talos_stacks.engine.flags import flag_names, flag_values, without_flag
 from talos_stacks.engine.labs import resume_command
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file, require_fresh

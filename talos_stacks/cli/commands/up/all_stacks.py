@@ -22,7 +22,6 @@ from talos_stacks.cli.commands.up.stack_update import apply_update, confirm_plan
 from talos_stacks.cli.options import Options, reject_with_all, resolve_project
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.plan_text import ErasureLists, format_erasures, leading_erasures
-from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command, address_hints, hints_for
 from talos_stacks.core.console.terminal import colorize, print_result, printable
@@ -30,6 +29,7 @@ from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
 from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.workspace.stack_order import StackOrder
 from talos_stacks.findings import join_names
 from talos_stacks.project.environment import restore_environment
 

@@ -4,8 +4,8 @@ import os
 import time
 from collections.abc import Sequence
 
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress.engine_output import is_time_limit
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import DEADLINE

@@ -4,7 +4,6 @@ import asyncio
 import sys
 from contextlib import suppress
 
-from talos_stacks.cli.project.checks import valid_topologies
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core import tokens
@@ -21,6 +20,7 @@ from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud
 from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.engine.stack_file import StackFile, has_encrypted_values
+from talos_stacks.engine.workspace.checks import valid_topologies
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.routes import talos_servers
 from talos_stacks.project import StackRef

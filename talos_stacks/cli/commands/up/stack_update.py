@@ -25,8 +25,8 @@ from talos_stacks.cli.commands.up.planning import (
 )
 from talos_stacks.cli.commands.up.preparation import ask, recover_dead_update
 from talos_stacks.cli.commands.up.summary import fence_lines
-from talos_stacks.cli.deployed.update import new_log, run_update
 from talos_stacks.cli.output.plan_text import format_erasures, leading_erasures
+from talos_stacks.cli.output.pulumi_run import new_log, run_update
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.terminal import colorize, print_result
 from talos_stacks.core.environment import qualify

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.commands.up.options import TIME_LIMIT_REACHED, exit_code
-from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.progress.rows import CLUSTER
+from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.console.terminal import colorize, printable

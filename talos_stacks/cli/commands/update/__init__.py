@@ -10,8 +10,8 @@ from talos_stacks.cli.commands.update.report import report_lines
 from talos_stacks.cli.decorators import command, yes_option
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.project.checks import unguarded_workflows
 from talos_stacks.core.console.terminal import print_progress, print_result, warn
+from talos_stacks.engine.workspace.checks import unguarded_workflows
 
 _ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and
 asks first. It keeps the files that you changed, and touches neither stack files nor clusters.

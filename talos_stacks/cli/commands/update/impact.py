@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.configs.compare import NodeDifference, diff_node, rendered_side
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.configs.compare import NodeDifference, diff_node, rendered_side
+from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.machineconfig import Plan, PlanError

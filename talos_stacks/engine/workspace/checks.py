@@ -1,6 +1,5 @@
 """The checks that need more than a topology: config keys and size, all stacks together, and the workflows."""
 
-import contextlib
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -83,7 +82,7 @@ def valid_topologies(folder: Path) -> dict[str, Topology]:
     """Return the topology of each stack that has a valid one, by stack name."""
     topologies = {}
     for name in stack_names(folder):
-        with contextlib.suppress(CliError, StackFileError, TopologyError):
+        with suppress(CliError, StackFileError, TopologyError):
             topologies[name] = load(read(name, folder).cluster, stack=name)
     return topologies
 

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.core.console.hints import address_hints
 from talos_stacks.core.console.terminal import colorize
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.diff import (
     SIGNS,

@@ -1,10 +1,12 @@
 """The file changes of a raise, and the order that keeps every stack working after each of them."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.core.errors import CliError
+from talos_stacks.machineconfig.contracts.patch_rewrite import both_forms
+from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.project.lock import read_file
 from talos_stacks.project.managed_files import FileChange, staged
 
@@ -52,3 +54,25 @@ def _steps(old: File, new: File) -> Iterator[tuple[File, File]]:
     for before, after in ((old, between), (between, new)):
         if before != after and (before.content, after.content) != (None, None):
             yield before, after
+
+
+def replacing_edits(
+    project: Path, old: Mapping[str, str], new: Mapping[str, str], contract: Contract
+) -> Iterator[Edit]:
+    """Yield the edits from one set of templates to another. A file keeps its line endings."""
+    for name in sorted({*old, *new}):
+        before = File(name, read_file(project, name))
+        template = _with_lost_comments(old.get(name, ""), new[name], "".join(new.values())) if name in new else ""
+        ending = "\r\n" if b"\r\n" in (before.content or b"") else "\n"
+        forms = (both_forms(old.get(name, ""), template, contract), template)
+        shared, after = (File(name, text.replace("\n", ending).encode() or None) for text in forms)
+        if after != before:
+            yield Edit(before, shared, after)
+
+
+def _with_lost_comments(old: str, new: str, everything: str) -> str:
+    """Put the comment lines that followed no setting to any file below the condition that starts the new text."""
+    lines = (line.strip() for line in old.splitlines())
+    lost = [line for line in lines if line.startswith("#") and line not in everything]
+    condition, _, body = new.partition("\n")
+    return "\n".join([condition, *lost, body])

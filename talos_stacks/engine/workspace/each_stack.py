@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from talos_stacks.cli.errors import describe_error
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.secrets.masking import add_secrets, known_secrets
+from talos_stacks.engine.errors import describe_error
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.project.environment import restore_environment

@@ -3,10 +3,9 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from talos_stacks.cli.commands.raise_contract.files import Edit
-from talos_stacks.cli.commands.raise_contract.imported import replacing_edits
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.contracts.arguments import NETWORK_KIND, required_masks
+from talos_stacks.machineconfig.contracts.file_edits import Edit, replacing_edits
 from talos_stacks.machineconfig.contracts.meaning import Meaning
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machinery.values import get

@@ -5,27 +5,26 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from talos_stacks.cli.commands.raise_contract.files import Edit, File, write
-from talos_stacks.cli.commands.raise_contract.imported import derivable_files, replacing_edits
-from talos_stacks.cli.commands.raise_contract.node_masks import node_mask_edits
-from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack, other_stacks
-from talos_stacks.cli.commands.raise_contract.patches import ManualEdit, PatchChanges, PatchPlanner
-from talos_stacks.cli.commands.raise_contract.stack_file import (
+from talos_stacks.core.errors import CliError
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.configs.rendered_configs import prepare
+from talos_stacks.engine.contract_raise.other_stacks import OtherStack, other_stacks
+from talos_stacks.engine.contract_raise.patches import ManualEdit, PatchChanges, PatchPlanner
+from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.workspace.editing import edited_content
+from talos_stacks.findings import Finding, did_you_mean, join_names
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
+from talos_stacks.machineconfig.contracts.file_edits import Edit, File, replacing_edits, write
+from talos_stacks.machineconfig.contracts.meaning import Meaning
+from talos_stacks.machineconfig.contracts.node_masks import node_mask_edits
+from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions
+from talos_stacks.machineconfig.contracts.proof import Difference, find_differences, meanings_of
+from talos_stacks.machineconfig.contracts.stack_file import (
     with_contract,
     with_declined_defaults,
     with_moved_waivers,
 )
-from talos_stacks.cli.configs.rendered_configs import prepare
-from talos_stacks.cli.project.editing import edited_content
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.stack_file import StackFile, read
-from talos_stacks.findings import Finding, did_you_mean, join_names
-from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
-from talos_stacks.machineconfig.contracts.meaning import Meaning
-from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions
-from talos_stacks.machineconfig.contracts.proof import Difference, find_differences, meanings_of
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
@@ -33,7 +32,7 @@ from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.machinery.releases.versions import Contract, read_contract
 from talos_stacks.machinery.yaml.editing import dump_commented
-from talos_stacks.migration.talos.rederive import Rederivation
+from talos_stacks.migration.talos.rederive import Rederivation, derivable_files
 from talos_stacks.topology.contract_raise import declinable_defaults
 from talos_stacks.topology.stackfile import CLUSTER
 

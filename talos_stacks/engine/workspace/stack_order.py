@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.project.foundations import read_foundation
 from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.workspace.foundations import read_foundation
 from talos_stacks.findings import Finding, FindingsError, did_you_mean
 from talos_stacks.project import ignored_stack_files, is_simulated, no_stack_file_message, stack_names
 from talos_stacks.topology import Topology, TopologyError, load

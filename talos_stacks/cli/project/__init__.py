@@ -1,1 +1,0 @@
-"""Read and write a project's files: Pulumi.yaml, stack files and their Git revisions."""

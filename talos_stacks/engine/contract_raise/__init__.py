@@ -1,0 +1,1 @@
+"""Plan and prove the raise of a stack's contract. ``machineconfig.contracts`` converts the configs and the files."""
