@@ -19,9 +19,11 @@ from talos_stacks.machineconfig.templates.limits import TemplateRejectedError
 
 METHODS = frozenset(("disk_expression", "disk_selector"))
 """The methods of ``NodeFacts`` that templates may call."""
-_EXPOSED_MODULES = tuple(
-    f"talos_stacks.{module}"
-    for module in ("topology", "releases.versions", "machineconfig.templates.context", "machineconfig.ingress")
+_EXPOSED_MODULES = (
+    "talos_stacks.machineconfig.ingress",
+    "talos_stacks.machineconfig.templates.context",
+    "talos_stacks.machinery.releases.versions",
+    "talos_stacks.topology",
 )
 """The modules whose classes expose their stack file keys, ``METHODS`` and ``_VARIABLES``."""
 _VARIABLES = """address address_with_prefix addressed_link addresses addressing api_server_arguments
