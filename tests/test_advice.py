@@ -21,8 +21,7 @@ EXEMPT = {"talos_stacks/clients/talos/proto/__main__.py"}
 """A generator that only developers run."""
 ALLOWED = {
     "components/runtime/messages.py": "run `pulumi up` again",
-    "talos_stacks/cli/commands/import_/pulumi.py": "`pulumi refresh` and `pulumi up`",
-    "talos_stacks/cli/commands/import_/tofu.py": "`pulumi stack export",
+    "talos_stacks/migration/sources/states.py": "`pulumi refresh` and `pulumi up`|`pulumi stack export",
     "talos_stacks/project/requirements.py": "make setup",
     "talos_stacks/project/missing_fixes.py": "make setup",
     "talos_stacks/engine/tools/plugins.py": "make setup",
@@ -35,7 +34,7 @@ STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
 def test_messages_advise_only_talos_stacks() -> None:
     texts = (text for text in source_strings() if text.file not in EXEMPT)
-    found = [str(text) for text in texts if ADVICE.search(text.text.replace(ALLOWED.get(text.file, ""), ""))]
+    found = [str(text) for text in texts if ADVICE.search(re.sub(ALLOWED.get(text.file, ""), "", text.text))]
     assert found == []
 
 

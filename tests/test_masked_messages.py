@@ -9,7 +9,7 @@ import pytest
 import sushy
 from celpy.evaluation import CELEvalError, Evaluator
 
-from talos_stacks.cli.commands.import_.common import ImportOptions, import_machines
+from talos_stacks.cli.commands.import_ import ImportOptions, import_source
 from talos_stacks.cli.output.html_report import Page, html
 from talos_stacks.clients.redfish import Redfish, RedfishError
 from talos_stacks.core.cel import Expression, ExpressionError
@@ -22,6 +22,7 @@ from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.diff import Change, format_change
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.migration.sources import Source
 from talos_stacks.migration.sources.rendered import run_renderer
 from talos_stacks.migration.sources.secrets import Program, SourceSecrets
 from talos_stacks.migration.talos import Machine
@@ -91,7 +92,9 @@ def test_error_of_an_imported_projects_tool_loses_the_machine_secrets(tmp_path, 
     (tmp_path / "secrets.yaml").write_text(f"cluster: {{secret: {SHORT}}}")
     monkeypatch.setattr(Program, "run", Mock(side_effect=CliError(f"cannot decode {SHORT}")))
     with pytest.raises(CliError) as caught:
-        run_renderer("talhelper", [], tmp_path, bundles=[tmp_path / "secrets.yaml"])
+        run_renderer(
+            Program("talhelper", "render the machine configs", ""), [], tmp_path, bundles=[tmp_path / "secrets.yaml"]
+        )
     assert_masked(caught.value, "(secret)")
 
 
@@ -101,7 +104,7 @@ def import_with_secret(folder, output):
     options = ImportOptions(stack_name=StackName("new"), project=folder, output=output)
     machine = Machine("cp.yaml", parse_configuration(configurations(ExampleCluster())["cp-1"]))
     unused = Finding(Location("a.yaml"), f"has {SHORT}", "remove it")
-    import_machines(options, [machine], SourceSecrets([("own", SHORT)]), [unused])
+    import_source(options, Source([machine], SourceSecrets([("own", SHORT)]), [unused]))
 
 
 @pytest.mark.parametrize("output", ["text", "json"])
@@ -111,7 +114,7 @@ def test_report_of_an_import_loses_the_encrypted_values(output, tmp_path, capsys
 
 
 def test_error_of_an_import_loses_the_encrypted_values(tmp_path, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.commands.import_.common.import_cluster", Mock(side_effect=CliError(SHORT)))
+    monkeypatch.setattr("talos_stacks.engine.workspace.importing.import_cluster", Mock(side_effect=CliError(SHORT)))
     with pytest.raises(CliError) as caught:
         import_with_secret(tmp_path, "text")
     assert_masked(caught.value, "(secret)")

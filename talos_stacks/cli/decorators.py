@@ -198,3 +198,24 @@ talosconfig_option = click.option(
     "--talosconfig", type=PATH, metavar="FILE", help="use these credentials instead of those in the Pulumi state"
 )
 yes_option = click.option("--yes", is_flag=True, help="skip the confirmation prompt")
+
+
+def _parse_stack_name(text: str) -> str:
+    from talos_stacks.topology.types import LABEL  # slow to import
+
+    if not re.fullmatch(LABEL, StackName.parse(text).stack):
+        raise ValueError(f"{text!r} is not a valid name; use lowercase letters, digits and hyphens")
+    return text
+
+
+new_stack_option = click.option(
+    "--stack",
+    "--name",
+    "stack_name",
+    type=_parse_stack_name,
+    multiple=True,
+    callback=single_stack,
+    required=True,
+    metavar="NAME",
+    help="the name of the new stack",
+)

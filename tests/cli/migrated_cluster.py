@@ -63,8 +63,8 @@ def migrated_cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> 
             for n, name in enumerate(fake.members, 1)
         ]
 
-    monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.ready_api", api)
-    monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.etcd.views", views)
+    monkeypatch.setattr("talos_stacks.engine.cluster.kubeadm_cleanup.ready_api", api)
+    monkeypatch.setattr("talos_stacks.engine.cluster.kubeadm_cleanup.etcd.views", views)
     monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: fake.state)
     monkeypatch.setattr(finish, "run_preview", Mock(side_effect=AssertionError("the token must not be replaced")))
     return fake

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.update.report import diff_lines
+from talos_stacks.cli.output.reports import diff_lines
 from talos_stacks.core.console.hints import hints_for
 from talos_stacks.core.console.terminal import print_json
 from talos_stacks.core.console.wrapping import wrap

@@ -16,11 +16,12 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 from cryptography.x509.oid import NameOID
 
-from talos_stacks.cli.commands.kubeadm import preflight, reading
+from talos_stacks.cli.commands.kubeadm import preflight
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import https
 from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.migration import kubeadm_inputs
 from talos_stacks.migration.kubeadm.preflight import LISTS
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
@@ -166,8 +167,8 @@ def test_cluster_is_only_read_and_empty_lists_count_as_evidence(monkeypatch: pyt
 
     client = Client("https://127.0.0.1:6443", httpx.create_ssl_context())
     client._http = httpx.AsyncClient(transport=httpx.MockTransport(respond), base_url="https://127.0.0.1:6443")
-    monkeypatch.setattr(reading, "_client", lambda _: client)
-    kinds = [item.kind for item in reading.from_cluster(Path("admin.conf"), LISTS)]
+    monkeypatch.setattr(kubeadm_inputs, "_client", lambda _: client)
+    kinds = [item.kind for item in kubeadm_inputs.from_cluster(Path("admin.conf"), LISTS)]
     assert "PersistentVolumeList" in kinds and "SecretList" not in kinds
     assert {item.partition(" ")[0] for item in requests} == {"GET"}
     assert any(item.endswith("/secrets?fieldSelector=type%3Dbootstrap.kubernetes.io%2Ftoken") for item in requests)
@@ -179,7 +180,7 @@ def test_cluster_and_files_give_the_same_report(
     async def none(_: object) -> dict[str, str]:
         return {}
 
-    monkeypatch.setattr(reading, "_client", lambda _: golden.mock_api_client())
+    monkeypatch.setattr(kubeadm_inputs, "_client", lambda _: golden.mock_api_client())
     monkeypatch.setattr(https, "certificates", none)
     (checkout / "admin.conf").write_text(kubeconfig(bundle))
     evidence = str(golden.CORP / "evidence.yaml")

@@ -9,10 +9,10 @@ import httpx
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import Severity
+from talos_stacks.migration import kubeadm_inputs
 from talos_stacks.migration.kubeadm.encryption import read_entries
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight
@@ -218,7 +218,7 @@ def test_cluster_is_only_read_and_gives_the_same_files(
     checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     requests: list[str] = []
-    monkeypatch.setattr(reading, "_client", lambda _: _api(requests))
+    monkeypatch.setattr(kubeadm_inputs, "_client", lambda _: _api(requests))
     policy = str(golden.CORP / "audit-policy.yaml")
     code, _, _ = run(
         *("kubeadm", "transcribe", policy, "--kubeconfig", "admin.conf", "--name", "corp"),
@@ -233,7 +233,7 @@ def test_cluster_is_only_read_and_gives_the_same_files(
 def test_kubeconfig_of_another_cluster_than_the_files_is_rejected(
     checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reading, "_client", lambda _: _api([]))
+    monkeypatch.setattr(kubeadm_inputs, "_client", lambda _: _api([]))
     manifest = next(golden.CORP.glob("manifests/*apiserver*.yaml")).read_text()
     address = re.findall(r"advertise-address.endpoint: (\S+)", manifest)[0]
     (checkout / "other.yaml").write_text(manifest.replace(address, "10.99.0.1:6443"))

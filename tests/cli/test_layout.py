@@ -239,7 +239,7 @@ def kubeadm(checkout, tmp_path, monkeypatch):
 def foreign_cluster(fake_nodes, monkeypatch):
     texts = {f"{name}.yaml": text for name, text in configurations(EXAMPLES["addresses_and_a_vip"]).items()}
     query = AsyncMock(return_value=machines_in(texts))
-    monkeypatch.setattr("talos_stacks.cli.commands.import_.cluster._read_machines", query)
+    monkeypatch.setattr("talos_stacks.cli.commands.import_.read_machines", query)
 
 
 @pytest.fixture

@@ -29,7 +29,7 @@ KINDS = {
     "ports": r"engine/ports/|platforms/.*gateway|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
     "resuming": r"(begun|failed|unfinished)_update|interrupted|leftover|nodes/guards|bootstrap\.|effect_gate|/steps",
-    "secrets": r"secret|mask|redaction|machine_config|start_guards|deployed/update",
+    "secrets": r"secret|mask|redaction|machine_config|start_guards|pulumi_run",
     "snapshots": r"snapshot|etcd_backup|etcd/restore",
     "time-limit": r"time_limit|deadline|changes/operations",
 }

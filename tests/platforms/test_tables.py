@@ -10,11 +10,11 @@ from talos_stacks.components.nodes.base import PlatformModule
 
 from talos_stacks import topology
 from talos_stacks.cli.commands import cost
-from talos_stacks.cli.commands.import_ import tofu
 from talos_stacks.cli.commands.new.questions import _BY_PLATFORM
 from talos_stacks.core import tokens
 from talos_stacks.engine import credential_access
 from talos_stacks.engine.tools.plugins import PLUGIN_PACKAGES
+from talos_stacks.migration.sources import states
 from talos_stacks.simulator.image_factory import images
 from talos_stacks.simulator.machine import hardware
 from talos_stacks.state import StateResource
@@ -90,7 +90,7 @@ def platforms_with_provider(kind):
         ),
         "_PROBES in talos_stacks/engine/credential_access.py": package in credential_access._PROBES,
         "_PLATFORMS in the import command's tofu.py": any(
-            module.__name__.endswith(f".{name}") for module in tofu._PLATFORMS
+            module.__name__.endswith(f".{name}") for module in states._PLATFORMS
         ),
         f"{package.capitalize()} in talos_stacks/simulator/fake_providers/{package}/provider.py": member(
             f"talos_stacks.simulator.fake_providers.{package}.provider", package.capitalize()

@@ -11,6 +11,7 @@ import click
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stack_names
+from talos_stacks.cli.output.reports import print_checks
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.core.console.terminal import colorize, print_json, print_result, warn
 from talos_stacks.engine.stack_file import read
@@ -94,7 +95,8 @@ class CheckOptions(Options):
 def run(options: CheckOptions) -> int:
     """Check the selected stacks. Without --stack, also run the checks across stacks."""
     if options.lists_checks:
-        return _list_checks(options)
+        print_checks(CHECKS, options.output)
+        return 0
     folder = resolve_project(options)
     with ExitStack() as cleanup:
         revision = cache(lambda: cleanup.enter_context(revisions.tree(folder, options.from_rev)))
@@ -125,16 +127,6 @@ def _with_stack_in_hints(result: StackResult) -> StackResult:
         return replace(finding, hint=address_hints_to(result.name, finding.hint))
 
     return replace(result, findings=tuple(map(address, result.findings)), warnings=tuple(map(address, result.warnings)))
-
-
-def _list_checks(options: CheckOptions) -> int:
-    if options.output == "json":
-        print_json([{"check": check, "description": text} for check, text in CHECKS.items()])
-        return 0
-    width = max(map(len, CHECKS))
-    for check, description in CHECKS.items():
-        print_result(f"{colorize(check.ljust(width), 'bold')}  {description}", hanging=width + 2)
-    return 0
 
 
 def _read_and_check(name: str, folder: Path, revision: Callable[[], Path], options: CheckOptions) -> StackResult:

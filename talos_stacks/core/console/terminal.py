@@ -5,7 +5,7 @@ import json
 import os
 import re
 import sys
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import IO, Any
 
 from talos_stacks.core.console.hints import address_hints
@@ -35,6 +35,12 @@ def printable(text: str) -> str:
 def print_result(text: str = "", *, hanging: int = 2) -> None:
     """Print a message to stdout. On a terminal it is wrapped, and further lines get ``hanging`` more spaces."""
     write_message(text, sys.stdout, hanging=hanging)
+
+
+def print_lines(lines: Iterable[str]) -> None:
+    """Print each line as a message to stdout."""
+    for line in lines:
+        print_result(line)
 
 
 def print_markup(text: str) -> None:

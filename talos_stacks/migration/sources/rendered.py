@@ -27,16 +27,13 @@ from talos_stacks.project.texts import read_text_file
 
 
 def run_renderer(
-    program: Program | str, arguments: Iterable[str], folder: Path, install: str = "", *, bundles: Sequence[Path] = ()
+    program: Program, arguments: Iterable[str], folder: Path, *, bundles: Sequence[Path]
 ) -> dict[str, str]:
     """Run a tool that writes machine configs to the directory given as its last argument, and return them by name.
 
     The directory is deleted afterwards, because the files contain secrets. Raises CliError with the tool's reasons,
-    which are cleared of the machine secrets in the files ``bundles``. ``install`` is the command that installs a
-    program that is given by its name.
+    which are cleared of the machine secrets in the files ``bundles``.
     """
-    if isinstance(program, str):
-        program = Program(program, "render the machine configs", install)
     with TemporaryDirectory(prefix="talos-stacks-") as out:
         try:
             program.run([*arguments, out], folder)

@@ -4,24 +4,38 @@ import json
 import os
 import re
 import shutil
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.core.errors import CliError
-from talos_stacks.migration.sources.rendered import nodes_in, parse_yaml_map
+from talos_stacks.findings import Finding, Location
+from talos_stacks.migration.sources import Source
+from talos_stacks.migration.sources.rendered import (
+    images_near,
+    machines_of_hosts,
+    nodes_in,
+    parse_yaml_map,
+    run_renderer,
+    schematics_near,
+)
 from talos_stacks.migration.sources.secrets import (
     Program,
     Secret,
     SourceFile,
     SourceSecrets,
+    booleans_by_key,
     documents_in,
     is_setting,
     read_source,
     resolve_source,
+    short_values_in_context,
 )
+from talos_stacks.migration.sources.talos_files import unused_files
+from talos_stacks.migration.talos import NodeSpec, images_in
 
 _PATCH_NAME = re.compile(r"\.ya?ml")
 _SYNTAX = re.compile(
@@ -156,3 +170,57 @@ def _references_in(text: str, name: str) -> list[str]:
             f" move the reference to `data` in topf.yaml, or pass --plaintext {name} if you can commit its result"
         )
     return references
+
+
+_TOPF = Program(
+    "topf",
+    "render the machine configs",
+    "go install github.com/postfinance/topf/cmd/topf@latest",
+    unset=("TOPF_SUBMIT_TO_FACTORY", "TOPF_CONFIRM"),
+)
+_ALL_NODES = ("--topfconfig=topf.yaml", "--nodes-filter=.*")
+"""These flags override environment variables that could select another cluster, or only some of its nodes."""
+
+
+def read_topf(folder: Path, declared: Sequence[NodeSpec], plaintext: Sequence[str]) -> Source:
+    """Render the machine configs of the topf.yaml in a folder. Raises CliError."""
+    project = read_project(folder)
+    levels = {host: project.patch_files(host) for host in project.nodes}
+    schematic_files = project.schematic_files()
+    with SourceSecrets(project.secrets, plaintext).masked_errors():
+        project.require_machine_secrets()
+        paths = dict.fromkeys(chain(*levels.values(), schematic_files))
+        sources = {path: _read_file(path, folder, plaintext) for path in paths}
+    secrets = SourceSecrets(_secrets_in(project, sources.values()), plaintext)
+    with secrets.masked_errors():
+        texts = run_renderer(_TOPF, [*_ALL_NODES, "render", "--output"], folder, bundles=[project.bundle])
+        hosts = {host: str(node.get("ip") or host) for host, node in project.nodes.items()}
+        images = [*images_in([documents_in(sources[path].text) for path in schematic_files]), *images_near(folder)]
+        machines = machines_of_hosts(texts, hosts, images, declared)
+    patches = {path: sources[path].as_patch(path.name, level) for own in levels.values() for path, level in own.items()}
+    schematics = tuple(schematics_near(folder))
+    machines = [
+        replace(machine, patches=(*(patches[path] for path in levels.get(machine.label, ())), *schematics))
+        for machine in machines
+    ]
+    warnings = list(unused_files(folder, machines, [project.file, project.bundle, *sources]))
+    if not project.config.get("talosVersion"):
+        problem = "has no talosVersion, so topf rendered for the Talos version that it was built with"
+        hint = "set it to the version that the nodes run, and import again"
+        warnings.append(Finding(Location(str(project.file)), problem, hint))
+    return Source(machines, secrets, warnings)
+
+
+def _read_file(path: Path, folder: Path, plaintext: Sequence[str]) -> SourceFile:
+    if path.suffix == ".tpl":
+        return read_template(path, folder, plaintext)
+    return read_source(path, folder, with_vals=True)
+
+
+def _secrets_in(project: TopfProject, sources: Collection[SourceFile]) -> Iterator[Secret]:
+    templates = [source.text for source in sources]
+    yield from project.secrets
+    yield from booleans_by_key(project.secrets, templates)
+    yield from short_values_in_context(project.secrets, templates)
+    for source in sources:
+        yield from source.secrets

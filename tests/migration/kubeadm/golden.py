@@ -8,13 +8,13 @@ from typing import Any
 import httpx
 
 from talos_stacks.cli.commands.kubeadm import preflight as command
-from talos_stacks.cli.commands.kubeadm.reading import from_files
 from talos_stacks.cli.commands.kubeadm.transcribe import format_report
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.convert import convert
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight
+from talos_stacks.migration.kubeadm_inputs import from_files
 
 CORP = Path(__file__).parent / "corp"
 FOLDER = Path(__file__).parents[2] / "golden" / "kubeadm"

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.cli.commands.kubeadm.cleanup import fingerprint
+from talos_stacks.engine.cluster.kubeadm_cleanup import fingerprint
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.generate import GenerateArgs, generate_configuration

@@ -4,7 +4,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from talos_stacks.cli.commands.import_ import cluster as import_cluster
+from talos_stacks.cli.commands import import_
 from talos_stacks.engine.cluster import running_configs
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.releases.versions import parse_tag
@@ -41,7 +41,7 @@ def answer_for_nodes(configs, monkeypatch):
         return machines
 
     monkeypatch.setattr(running_configs, "read_talosconfig", lambda _: None)
-    monkeypatch.setattr(import_cluster, "_read_machines", read_machines)
+    monkeypatch.setattr(import_, "read_machines", read_machines)
     return ["import", "cluster", next(iter(configs)), "--talosconfig=talosconfig"]
 
 

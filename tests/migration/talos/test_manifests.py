@@ -6,12 +6,12 @@ from subprocess import CompletedProcess
 
 import pytest
 
-from talos_stacks.cli.commands.import_ import final_check
 from talos_stacks.cli.main import main
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend
 from talos_stacks.engine.passphrase import PASSPHRASE
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.workspace import importing as final_check
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
 from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos.known_secrets import KnownSecrets

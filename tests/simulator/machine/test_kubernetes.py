@@ -16,7 +16,6 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from talos_stacks.cli.commands.kubeadm.cleanup import NAMESPACE, recorded_fingerprint, rewrite_secrets
 from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, ownership
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, read_pending
 from talos_stacks.clients.kubernetes.drain import DrainError
@@ -24,6 +23,7 @@ from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, cordon, last_he
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.cluster.kubeadm_cleanup import NAMESPACE, recorded_fingerprint, rewrite_secrets
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict
 from itertools import chain
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
@@ -18,7 +17,7 @@ from talos_stacks.cli.commands.doctor.machine import (
 )
 from talos_stacks.cli.commands.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes, check_proxy
 from talos_stacks.cli.commands.doctor.platform import check_platform
-from talos_stacks.cli.commands.doctor.results import CheckTarget, failure, notice, passed
+from talos_stacks.cli.commands.doctor.results import CheckTarget, notice, passed
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, named_stack, resolve_project
 from talos_stacks.core.console.terminal import colorize, print_json, print_result

@@ -2,10 +2,9 @@
 
 import getpass
 import sys
-import tarfile
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
 import click
 
@@ -21,7 +20,7 @@ from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
 from talos_stacks.machinery.importing import SecretsImportError, describe_ca
 from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki, pack
-from talos_stacks.migration.secrets_source import pki_files
+from talos_stacks.migration.kubeadm_inputs import read_pki_archive, read_pki_folder
 from talos_stacks.project.texts import read_input
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
@@ -53,7 +52,7 @@ def run(options: Options, folder: str, token: str | None) -> int:
     stack = selected_stack(options)
     if folder == token == "-":
         raise CliError("standard input can provide the files or the token, not both; put the token in a file")
-    files = _read_archive() if folder == "-" else _read_folder(Path(folder))
+    files = read_pki_archive() if folder == "-" else read_pki_folder(Path(folder))
     try:
         imported = import_pki(files, None if token is None else _read_token(token))
     except SecretsImportError as error:
@@ -70,38 +69,6 @@ def run(options: Options, folder: str, token: str | None) -> int:
         print_result(f"{name}.crt: {describe_ca(getattr(imported.bundle, attribute).crt)}")
     print_progress(f"the cluster in {stack.path.name} must have:\n  secrets: {{ importFrom: {MACHINE_SECRETS_KEY} }}")
     return 0
-
-
-def _read_folder(folder: Path) -> dict[str, str]:
-    if not folder.is_dir():
-        raise CliError(f"{folder} is not a directory; pass a copy of a control plane's /etc/kubernetes/pki")
-    return pki_files(folder)
-
-
-def _read_archive() -> dict[str, str]:
-    """Read the PKI files from a tar archive on standard input, at any depth."""
-    files: dict[str, str] = {}
-    links: list[str] = []
-    try:
-        with terminal_clock.paused(), tarfile.open(fileobj=sys.stdin.buffer, mode="r|*") as archive:
-            for member in archive:
-                *folders, name = PurePosixPath(member.name).parts or ("",)
-                name = f"etcd/{name}" if folders[-1:] == ["etcd"] else name
-                if member.issym() and (name in FILES or name in ("pki", "etcd")):
-                    links.append(member.name)
-                file = archive.extractfile(member) if name in FILES and member.isfile() else None
-                if file is None:
-                    continue
-                if name in files:
-                    raise CliError(f"the archive contains {name} twice; include only one control plane's pki")
-                files[name] = file.read().decode(errors="surrogateescape")
-    except tarfile.TarError:
-        raise CliError("standard input is not a complete tar archive") from None
-    if links and len(files) < len(FILES):
-        raise CliError(
-            f"the archive has {links[0]} only as a symbolic link; create it with `tar ch`, which follows links"
-        )
-    return files
 
 
 def _read_token(source: str) -> str:

@@ -7,9 +7,9 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, finding_json, read_objects, shared_options
-from talos_stacks.cli.commands.kubeadm.reading import STDIN, collect_from_cluster
+from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, shared_options
 from talos_stacks.cli.decorators import PATH, command, output_option
+from talos_stacks.cli.output.reports import counted, finding_json, print_checks
 from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Severity
@@ -23,6 +23,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     read_token,
     remediation_files,
 )
+from talos_stacks.migration.kubeadm_inputs import STDIN, collect_from_cluster, read_objects
 from talos_stacks.project.texts import read_input
 from talos_stacks.project.write_files import write_all
 
@@ -114,9 +115,10 @@ _JSON_SEVERITIES = {Severity.ERROR: "stop", Severity.UNKNOWN: "unknown", Severit
 def run(options: KubeadmOptions, token_file: str | None, write: Path | None, lists_checks: bool) -> int:
     """Run the checks, write the fixes if requested, and print the report."""
     if lists_checks:
-        return _list_checks(options.output)
+        print_checks({name: check.description for name, check in CHECKS.items()}, options.output)
+        return 0
     token = _read_token_option(token_file, options.sources)
-    objects = read_objects(options, collect_from_cluster)
+    objects = read_objects(options.sources, options.kubeconfig, collect_from_cluster)
     plan = MigrationTarget(options.talos, datetime.now(UTC), token[0] if token else "")
     report = preflight(objects, plan, dict(options.waive))
     if write is not None:
@@ -146,12 +148,8 @@ def _read_token_option(file: str | None, sources: Sequence[str]) -> tuple[str, s
 def format_report(report: Report) -> Iterator[str]:
     """Yield the report as text."""
     for severity, (title, color) in _TITLES.items():
-        if problems := report.with_severity(severity):
-            yield f"{colorize(title, color)}: {len(problems)}"
-            yield from (f"  {problem}" for problem in problems)
-    if report.waived:
-        yield f"{colorize('waived', 'yellow')}: {len(report.waived)}"
-        yield from (f"  {problem}" for problem in report.waived)
+        yield from counted(title, color, report.with_severity(severity))
+    yield from counted("waived", "yellow", report.waived)
     if report.is_clean:
         yield colorize("the first node can be migrated", "green")
 
@@ -163,13 +161,3 @@ def _to_json(report: Report) -> dict[str, Any]:
     ]
     waived = [{**finding_json(waiver.finding), "reason": waiver.reason} for waiver in report.waived]
     return {"clean": report.is_clean, "findings": problems, "waived": waived}
-
-
-def _list_checks(output: str) -> int:
-    if output == "json":
-        print_json([{"check": name, "description": check.description} for name, check in CHECKS.items()])
-        return 0
-    width = max(map(len, CHECKS))
-    for name, check in CHECKS.items():
-        print_result(f"{colorize(name.ljust(width), 'bold')}  {check.description}", hanging=width + 2)
-    return 0

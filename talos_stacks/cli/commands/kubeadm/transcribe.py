@@ -1,28 +1,20 @@
 """`talos-stacks kubeadm transcribe`: convert a kubeadm cluster's configuration to a stack file and patches."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import click
 
-from talos_stacks.cli.commands.kubeadm.options import (
-    KubeadmOptions,
-    finding_json,
-    location_json,
-    new_stack_option,
-    read_objects,
-    shared_options,
-)
-from talos_stacks.cli.commands.kubeadm.reading import from_cluster
-from talos_stacks.cli.decorators import PATH, command, output_option
-from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, shared_options
+from talos_stacks.cli.decorators import PATH, command, new_stack_option, output_option
+from talos_stacks.cli.output.reports import counted, finding_json, location_json, print_written
+from talos_stacks.core.console.terminal import print_json, print_result
 from talos_stacks.engine.workspace.editing import write_stack_files
-from talos_stacks.findings import plural
 from talos_stacks.migration.kubeadm import addons
-from talos_stacks.migration.kubeadm import convert as cloud
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
-from talos_stacks.migration.kubeadm.convert import Conversion, convert
+from talos_stacks.migration.kubeadm.convert import LISTS, Conversion, convert
+from talos_stacks.migration.kubeadm_inputs import from_cluster, read_objects
 from talos_stacks.topology.platforms import PLATFORMS
 
 _EXIT_FINDINGS = 2
@@ -76,7 +68,9 @@ exit codes:
 def run(options: KubeadmOptions, platform: str | None, out: Path | None) -> int:
     """Convert the configuration, write the files, and print the report."""
     name = options.stack
-    objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, {**addons.LISTS, **cloud.LISTS}))
+    objects = read_objects(
+        options.sources, options.kubeconfig, lambda kubeconfig: from_cluster(kubeconfig, {**addons.LISTS, **LISTS})
+    )
     has_evidence = out is not None and (out / _EVIDENCE).is_dir()
     conversion = convert(
         objects,
@@ -94,24 +88,16 @@ def run(options: KubeadmOptions, platform: str | None, out: Path | None) -> int:
         for line in format_report(conversion):
             print_result(line)
     if out is not None and conversion.files:
-        print_progress(
-            f"wrote {plural(len(conversion.files), 'file')} to {out}; next: `talos-stacks check --stack {name}`"
-        )
+        print_written(name, conversion.files, out)
     return _EXIT_FINDINGS if conversion.unsupported else 0
 
 
 def format_report(conversion: Conversion) -> Iterator[str]:
     """Yield the report as text."""
-    sections: tuple[tuple[str, str, Sequence[object]], ...] = (
-        ("carried over", "green", conversion.carried),
-        ("changed", "yellow", conversion.changed),
-        ("waived", "yellow", conversion.waived),
-        ("not supported", "red", conversion.unsupported),
-    )
-    for title, color, entries in sections:
-        if entries:
-            yield f"{colorize(title, color)}: {len(entries)}"
-            yield from (f"  {entry}" for entry in entries)
+    yield from counted("carried over", "green", conversion.carried)
+    yield from counted("changed", "yellow", conversion.changed)
+    yield from counted("waived", "yellow", conversion.waived)
+    yield from counted("not supported", "red", conversion.unsupported)
 
 
 def _to_json(name: str, conversion: Conversion) -> dict[str, Any]:

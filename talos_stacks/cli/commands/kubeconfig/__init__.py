@@ -11,7 +11,6 @@ from talos_stacks.cli.commands.kubeconfig.merging import merge_kubeconfig
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
 from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.core.console.terminal import print_result, print_unmasked
-from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_state
 from talos_stacks.engine.cluster.context import load_topology

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from talos_stacks.cli.commands.update.report import diff_lines, section
+from talos_stacks.cli.output.reports import diff_lines, section
 from talos_stacks.core.console.hints import DATA, address_command
 from talos_stacks.core.console.terminal import colorize
 from talos_stacks.core.secrets.formats import PRIVATE_KEY

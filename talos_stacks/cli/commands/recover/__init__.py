@@ -5,12 +5,10 @@ import click
 from talos_stacks.cli.commands.recover.cordons import uncordon
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.options import Options, selected_stack_ref
-from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import recovery
 from talos_stacks.engine.backend import pulumi_stack
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.stack import PulumiStack
 
 _ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
 not store in the state, and removes the update's lock. It stops if the update may still be running, and fails if

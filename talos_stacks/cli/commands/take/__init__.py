@@ -4,8 +4,7 @@ import click
 
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.take.guard import accepted_changes, check_secret_uses, render_stacks, take_request
-from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs, written
+from talos_stacks.cli.commands.take.guard import take_request
 from talos_stacks.cli.decorators import command, yes_option
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.confirm import confirm

@@ -1,14 +1,11 @@
 """Describe a planned update to the user."""
 
-import difflib
-import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from talos_stacks.cli.commands.update.impact import UpdateImpact
 from talos_stacks.cli.commands.update.plan import UpdatePlan
-from talos_stacks.core.console.hints import DATA
+from talos_stacks.cli.output.reports import diff_lines, section
 from talos_stacks.core.console.terminal import colorize
-from talos_stacks.core.secrets.formats import URL_CREDENTIALS
 from talos_stacks.findings import plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
@@ -16,7 +13,6 @@ from talos_stacks.project.managed_files import MERGE_FOLDER, FileChange
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml", ".github/")
 """Files whose diff has no context lines, because the user's lines may contain credentials."""
-_COLORS = {"+": "green", "-": "red", "@": "dim"}
 
 
 def report_lines(plan: UpdatePlan) -> Iterator[str]:
@@ -51,15 +47,6 @@ def _file_lines(change: FileChange) -> Iterator[str]:
     yield from diff_lines(old, new, context=0 if change.name.startswith(_HAVE_USER_LINES) else 2)
 
 
-def diff_lines(before: bytes, after: bytes, *, context: int) -> Iterator[str]:
-    """Yield the indented lines of a unified diff, without the credentials in URLs."""
-    old, new = (content.decode(errors="replace").splitlines() for content in (before, after))
-    diff = difflib.unified_diff(old, new, lineterm="", n=context)
-    for line in list(diff)[2:]:
-        text = re.sub(URL_CREDENTIALS, lambda login: f"{login[0].partition('://')[0]}://***@", line)
-        yield f"{DATA}  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
-
-
 def _impact_lines(impact: UpdateImpact) -> Iterator[str]:
     changes = (line for difference in impact.differences for line in difference.lines(name_stack=True))
     yield from section(f"the machine config of {plural(len(impact.differences), 'node')} changes:", changes)
@@ -70,9 +57,3 @@ def _impact_lines(impact: UpdateImpact) -> Iterator[str]:
     # Both sides are rendered by this release, so a change in what it passes to the templates does not show here.
     yield "a new release can also change machine configs in other ways; `talos-stacks preview` shows every change"
     yield from section("`talos-stacks check` reports these errors:", (*impact.errors, *impact.conflicts))
-
-
-def section(heading: str, lines: Iterable[str]) -> Iterator[str]:
-    """Yield a heading and its indented lines, or nothing if there are none."""
-    if body := [f"  {line}" for line in lines]:
-        yield from ("", colorize(heading, "yellow"), *body)

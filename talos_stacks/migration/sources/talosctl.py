@@ -1,15 +1,12 @@
-"""`talos-stacks import talosctl`: import from machine config files, such as those of `talosctl gen config`."""
+"""Read a folder of machine config files, such as those of `talosctl gen config`."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-import click
-
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
-from talos_stacks.cli.decorators import PATH, command
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError, Configuration
+from talos_stacks.migration.sources import Source
 from talos_stacks.migration.sources.rendered import images_near, schematics_near
 from talos_stacks.migration.sources.secrets import SourceFile, SourceSecrets, is_encrypted, read_source
 from talos_stacks.migration.sources.talos_files import (
@@ -20,42 +17,19 @@ from talos_stacks.migration.sources.talos_files import (
     unread_patches,
     unused_files,
 )
-from talos_stacks.migration.talos import machines_in
+from talos_stacks.migration.talos import NodeSpec, machines_in
 from talos_stacks.migration.talos.files import settings_of
 from talos_stacks.project.texts import read_text_file
 
-_ABOUT = """Create a stack from a directory of machine configs, including its subdirectories. The report names each
-Talos file that is not used.
 
-A config or a patch belongs to one node if it sets a hostname or a static address, or has the node's name. Any other
-config, such as controlplane.yaml or worker.yaml from `talosctl gen config`, applies to all nodes of its type.
-
-If the files do not name every node and its address, add them with --control-plane and --worker."""
-_EPILOG = f"""examples:
-  talos-stacks import talosctl clusterconfig/ --stack prod --out .
-  talos-stacks import talosctl configs/ --stack prod --control-plane cp-01=10.0.0.11 --worker worker-01=10.0.0.21
-
-{EXIT_CODES}"""
-
-
-@command("talosctl", short_help="import from machine config files", help=_ABOUT, epilog=_EPILOG, options=ImportOptions)
-@click.argument("folder", type=PATH, metavar="DIR", help="the directory with the machine configs")
-@click.option(
-    "--patches",
-    "patch_folders",
-    type=PATH,
-    multiple=True,
-    metavar="DIR",
-    help="the patches that the configs were generated with, to keep their file names and comments; repeatable"
-    " (default: those below the configs' directory, and in patches/ next to it)",
-)
-@import_options()
-def run(options: ImportOptions, folder: Path, patch_folders: Sequence[Path]) -> int:
-    """Read the machine configs and create the stack."""
+def read_talosctl(
+    folder: Path, patch_folders: Sequence[Path], declared: Sequence[NodeSpec], plaintext: Sequence[str]
+) -> Source:
+    """Read the machine configs below a folder, and the patches that they were generated with. Raises CliError."""
     decrypted = _decrypted_configs(folder)
-    secrets = SourceSecrets([one for source in decrypted.values() for one in source.secrets], options.plaintext)
+    secrets = SourceSecrets([one for source in decrypted.values() for one in source.secrets], plaintext)
     with secrets.masked_errors():
-        machines = machines_in(read_config_files(folder, decrypted), options.declared)
+        machines = machines_in(_read_config_files(folder, decrypted), declared)
     folders = [folder, *(patch_folders or [folder.resolve().parent / "patches"])]
     if missing := [str(path) for path in patch_folders if not path.is_dir()]:
         raise CliError(f"--patches: {', '.join(missing)} is not a directory")
@@ -65,7 +39,7 @@ def run(options: ImportOptions, folder: Path, patch_folders: Sequence[Path]) -> 
     unused = [*unused_files(folder, machines, used)]
     unused += (finding for path in patch_folders for finding in unread_patches(path, folder))
     machines = tuple(replace(machine, patches=patches, images=images) for machine in machines)
-    return import_machines(options, machines, secrets, unused)
+    return Source(machines, secrets, unused)
 
 
 def _decrypted_configs(folder: Path) -> dict[Path, SourceFile]:
@@ -74,7 +48,7 @@ def _decrypted_configs(folder: Path) -> dict[Path, SourceFile]:
     return {path: read_source(path, folder) for path in configs} if all(map(is_encrypted, configs.values())) else {}
 
 
-def read_config_files(folder: Path, decrypted: Mapping[Path, SourceFile] | None = None) -> dict[str, str]:
+def _read_config_files(folder: Path, decrypted: Mapping[Path, SourceFile]) -> dict[str, str]:
     """Return the machine configs and the plain patches below a directory, by path. Raises CliError if there are none.
 
     A config in a subdirectory is left out if one nearer to the top is for another cluster or for the same node.
@@ -83,7 +57,7 @@ def read_config_files(folder: Path, decrypted: Mapping[Path, SourceFile] | None 
         raise CliError(f"{folder} is not a directory")
     texts: dict[str, str] = {}
     configs: dict[Path, Configuration] = {}
-    for path, text, kind in _plain_files(folder, decrypted or {}):
+    for path, text, kind in _plain_files(folder, decrypted):
         try:
             config = settings_of(text)
         except ConfigError:

@@ -1,18 +1,12 @@
-"""`talos-stacks import cluster`: import from the running nodes."""
+"""Read the machines of a running cluster."""
 
 import asyncio
 from ipaddress import IPv4Address
 
-import click
-
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, ImportOptions, import_machines, import_options
-from talos_stacks.cli.decorators import command, talosconfig_option
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials, address_map
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster import running_configs
-from talos_stacks.engine.cluster.context import run_async
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration
@@ -21,28 +15,8 @@ from talos_stacks.migration.sources.attributes import first_ipv4
 from talos_stacks.migration.sources.secrets import documents_in
 from talos_stacks.migration.talos import Machine, images_in
 
-_ABOUT = """Get the list of nodes from a control plane, then read each node's machine config, system disk, Talos
-version and schematic. This needs a talosconfig with the role os:admin, because machine configs contain secrets."""
-_EPILOG = f"""examples:
-  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --stack prod
-  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --stack prod --out .
 
-{EXIT_CODES}"""
-
-
-@command("cluster", short_help="import from the running nodes", help=_ABOUT, epilog=_EPILOG, options=ImportOptions)
-@click.argument("endpoint", type=IPv4Address, metavar="ADDRESS", help="the address of a control plane")
-@talosconfig_option
-@import_options(with_machines=False)
-def run(options: ImportOptions, endpoint: IPv4Address) -> int:
-    """Query the nodes and create the stack."""
-    if options.talosconfig is None:
-        raise CliError("the cluster's talosconfig is required; pass --talosconfig FILE")
-    credentials = running_configs.read_talosconfig(options.talosconfig)
-    return import_machines(options, run_async(lambda: _read_machines(endpoint, credentials)))
-
-
-async def _read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
+async def read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
     """Query every machine that has a Kubernetes Node."""
     address_map.use({}, address_map.Proxies([str(endpoint)]))
     async with WaitOptions(timeout=30).client_pool(credentials) as client_pool:

@@ -1,21 +1,26 @@
-"""Read a kubeadm cluster's objects from files or from its API, for the I/O-free migration package."""
+"""Read a kubeadm cluster's objects and PKI from files or from its API, for the I/O-free package ``kubeadm``."""
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
+import sys
+import tarfile
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path, PurePosixPath
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
 from talos_stacks.clients.talos import CredentialsError, https
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts, served_certificate
+from talos_stacks.migration.kubeadm.pki import FILES
 from talos_stacks.migration.kubeadm.preflight import LISTS
 from talos_stacks.migration.kubeadm.static_pods import static_pods
+from talos_stacks.migration.secrets_source import pki_files
 from talos_stacks.project.texts import read_input, read_text_file
 
 STDIN = "-"
@@ -84,3 +89,62 @@ def collect_from_cluster(kubeconfig: Path) -> tuple[Object, ...]:
     objects = from_cluster(kubeconfig, LISTS)
     certificates = asyncio.run(https.certificates(pod.address for pod in static_pods(objects)))
     return (*objects, *(served_certificate(*entry) for entry in certificates.items()))
+
+
+def read_objects(
+    sources: Sequence[str], kubeconfig: Path | None, query: Callable[[Path], tuple[Object, ...]]
+) -> tuple[Object, ...]:
+    """Return the objects that ``query`` reads with --kubeconfig, followed by those in the files. Raises CliError."""
+    if not sources and kubeconfig is None:
+        raise CliError("there is nothing to read; name input files, or pass --kubeconfig")
+    objects = from_files(sources)
+    if kubeconfig is None:
+        return objects
+    running = query(kubeconfig)
+    _require_same_cluster(kubeconfig, running, objects)
+    return (*running, *objects)
+
+
+def _require_same_cluster(kubeconfig: Path, running: Sequence[Object], from_inputs: Sequence[Object]) -> None:
+    """Raise CliError if the files describe only API servers that the kubeconfig's cluster does not have."""
+    actual = {pod.address for pod in static_pods(running) if pod.address}
+    described = {pod.address: pod.file for pod in static_pods(from_inputs) if pod.address}
+    if actual and described and actual.isdisjoint(described):
+        files = ", ".join(f"{address} ({file})" for address, file in described.items())
+        raise CliError(
+            f"{kubeconfig} belongs to the cluster with the API servers {', '.join(sorted(actual))}, but the files"
+            f" describe {files}; pass the kubeconfig and the files of the same cluster"
+        )
+
+
+def read_pki_folder(folder: Path) -> dict[str, str]:
+    """Read the PKI files in a directory. Raises CliError."""
+    if not folder.is_dir():
+        raise CliError(f"{folder} is not a directory; pass a copy of a control plane's /etc/kubernetes/pki")
+    return pki_files(folder)
+
+
+def read_pki_archive() -> dict[str, str]:
+    """Read the PKI files from a tar archive on standard input, at any depth."""
+    files: dict[str, str] = {}
+    links: list[str] = []
+    try:
+        with terminal_clock.paused(), tarfile.open(fileobj=sys.stdin.buffer, mode="r|*") as archive:
+            for member in archive:
+                *folders, name = PurePosixPath(member.name).parts or ("",)
+                name = f"etcd/{name}" if folders[-1:] == ["etcd"] else name
+                if member.issym() and (name in FILES or name in ("pki", "etcd")):
+                    links.append(member.name)
+                file = archive.extractfile(member) if name in FILES and member.isfile() else None
+                if file is None:
+                    continue
+                if name in files:
+                    raise CliError(f"the archive contains {name} twice; include only one control plane's pki")
+                files[name] = file.read().decode(errors="surrogateescape")
+    except tarfile.TarError:
+        raise CliError("standard input is not a complete tar archive") from None
+    if links and len(files) < len(FILES):
+        raise CliError(
+            f"the archive has {links[0]} only as a symbolic link; create it with `tar ch`, which follows links"
+        )
+    return files
