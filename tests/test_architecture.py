@@ -216,10 +216,10 @@ STARTS_A_PROCESS = re.compile(
     r"subprocess\.(run|Popen|call|check_\w+)\(|create_subprocess_|os\.(exec|spawn|system)\w*\("
 )
 OTHER_PROGRAMS = {
-    "cli/commands/approval/workflow_run.py": "Git",
-    "cli/commands/doctor/machine.py": "probes of the operating system",
+    "engine/approval.py": "Git",
+    "engine/doctor/machine.py": "probes of the operating system",
     "migration/sources/secrets.py": "the tool of an imported project",
-    "cli/commands/login/credentials.py": "kubectl",
+    "engine/login.py": "kubectl",
     "machineconfig/helm/rendering.py": "Helm",
     "project/environment_update.py": "the installer",
     "project/managed_files.py": "Git",

@@ -66,4 +66,4 @@ def test_command_that_makes_a_request_does_not_import_rich():
 def test_up_does_not_import_the_checks_of_earlier_stacks():
     code = f"{COMMAND.format('up')}; import sys; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
-    assert "talos_stacks.cli.commands.up.order_gate" in modules and "talos_stacks.cli.commands.status" not in modules
+    assert "talos_stacks.cli.commands.up.order_gate" in modules and "talos_stacks.engine.status" not in modules

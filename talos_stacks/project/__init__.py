@@ -11,6 +11,8 @@ PROJECT = "talos-stacks"
 """The namespace of the stack config, and the name of a standard project in Pulumi.yaml."""
 LOCK_FILE = "talos-stacks.json"
 """The file in which ``talos-stacks new`` and ``talos-stacks update`` record what they wrote."""
+SCHEMA_FILE = "docs/stack.schema.json"
+"""The JSON schema of stack files in a project."""
 PACKAGE = Path(__file__).resolve().parents[1]
 """The folder of the installed package."""
 DATA = PACKAGE / "data" if (PACKAGE / "data").is_dir() else PACKAGE.parent

@@ -7,6 +7,7 @@ keys and values. Constraints between keys are checked only by the rules.
 import ast
 import inspect
 import itertools
+import json
 import re
 from functools import cache
 from typing import Any
@@ -201,3 +202,9 @@ def _or_null(schema: Schema) -> Schema:
     value = dict(schema)
     description = {"description": value.pop("description")} if "description" in value else {}
     return {"anyOf": [value, null], **description}
+
+
+@cache
+def schema_text() -> str:
+    """Return the content of the schema file."""
+    return f"{json.dumps(stack_schema(), indent=2)}\n"

@@ -23,7 +23,7 @@ NOT_ADVICE = {
 }
 """The files that may have a command without backticks, and why."""
 RAW_OUTPUT = {
-    "talos_stacks/cli/commands/login/credentials.py": "The output of kubectl",
+    "talos_stacks/engine/login.py": "The output of kubectl",
     "talos_stacks/core/console/terminal.py": "Data, which must stay as it is",
     "talos_stacks/clients/talos/proto/__main__.py": "A generator for developers",
     "talos_stacks/engine/plugin/process.py": "The port of the plugin protocol",

@@ -5,11 +5,11 @@ import io
 import pytest
 
 from talos_stacks.cli.commands import raise_contract, update
-from talos_stacks.cli.commands.update.impact import UpdateImpact
-from talos_stacks.cli.commands.update.plan import UpdatePlan
 from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.project_update.impact import UpdateImpact
+from talos_stacks.engine.project_update.plan import UpdatePlan
 from talos_stacks.engine.stack_file import read
 from talos_stacks.project.environment_update import EnvironmentAction
 from talos_stacks.project.managed_files import FileChange

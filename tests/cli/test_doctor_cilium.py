@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.cli.commands.doctor.cluster import diagnose_cilium
+from talos_stacks.engine.doctor.cluster import diagnose_cilium
 from talos_stacks.findings import Severity
 from tests.machineconfig.cilium_stacks import FIREWALL, GENEVE, HUBBLE, IPSEC, cilium_config, plan_with_cilium
 from tests.memory_cluster.errors import HttpError

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.cli.commands.doctor.machine import check_language_host, check_pulumi
+from talos_stacks.engine.doctor.machine import check_language_host, check_pulumi
 from talos_stacks.engine.tools import PULUMI, cache_folder
 from talos_stacks.findings import Severity
 from tests.engine.scripts import script

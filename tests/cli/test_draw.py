@@ -103,7 +103,7 @@ def test_write_rejects_the_stack_option(capsys: pytest.CaptureFixture[str]) -> N
 
 def test_printed_schema_matches_the_committed_one(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["schema"]) == 0
-    assert capsys.readouterr().out == (ROOT / schema.FILE).read_text()
+    assert capsys.readouterr().out == (ROOT / schema.SCHEMA_FILE).read_text()
 
 
 def test_stack_file_errors_show_their_lines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

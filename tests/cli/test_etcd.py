@@ -270,7 +270,7 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
     assert_documented("etcd-restore-question", err)
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("talos_stacks.cli.commands.etcd.restore_checks.RestoreCheckpoint.write", interrupt)
+        patch.setattr("talos_stacks.engine.cluster.restore_checks.RestoreCheckpoint.write", interrupt)
         await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr("talos_stacks.lifecycle.snapshots.restore.wait_for_control_planes", interrupt)

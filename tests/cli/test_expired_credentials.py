@@ -8,9 +8,9 @@ import httpx
 import pytest
 from talos_stacks.components.nodes.openstack.provider import connection
 
-from talos_stacks.cli.commands.comment import host
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.output.pulumi_run import UpdateResult
+from talos_stacks.clients import git_host as host
 from talos_stacks.clients.openstack import Cloud, CloudError
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError

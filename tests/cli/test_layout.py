@@ -13,9 +13,9 @@ import yaml
 
 from talos_stacks.cli import main
 from talos_stacks.cli.commands.discover.scan import Scan
-from talos_stacks.cli.commands.login.credentials import IssuedCredentials
 from talos_stacks.core import tokens
 from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.login import IssuedCredentials
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.stack_state import read as read_state
 from talos_stacks.machinery import client_certificate, kubeconfig
@@ -201,7 +201,7 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
     state = read_state(read("lab", fake_nodes.checkout))
     fake_nodes.credentials = state.credentials
     monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: state)
-    monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: False)
+    monkeypatch.setattr("talos_stacks.engine.doctor.network.is_reachable", lambda _: False)
     monkeypatch.setattr("asyncio.open_connection", AsyncMock(return_value=(None, Mock())))
     mock_http(monkeypatch, lambda _: httpx.Response(503))
     fake_updates(monkeypatch)

@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.login.credentials import default_path, merge_context
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.login import default_path, merge_context
 
 VALUES = {"endpoints": ["192.0.2.1"], "key": "bmV3"}
 EXISTING = """context: omni

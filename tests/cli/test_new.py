@@ -14,10 +14,10 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.cli.commands.new.files import project_files
 from talos_stacks.cli.commands.new.questions import all_keys, prompt, value_error
 from talos_stacks.cli.main import main
 from talos_stacks.cli.options import Options, selected_stack
+from talos_stacks.engine.project_update.release_files import project_files
 from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, VARIANTS, arguments
 from tests.cli.support import ROOT, Run
 from tests.docs.examples import guide_cluster

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.commands.preview import changes, node_queries
-from talos_stacks.cli.commands.up import cluster_problems, order_gate, preparation
+from talos_stacks.cli.commands.up import order_gate, preparation
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import OPEN_PORTS
@@ -18,6 +18,7 @@ from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.status import cluster_problems
 from talos_stacks.engine.workspace.stack_order import StackOrder
 from talos_stacks.state.report import FoundWork, ProgramReport
 from talos_stacks.state.update_records import BEGUN, FINISHED

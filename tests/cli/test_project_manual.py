@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.commands.new.files import write_project
+from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.project import LOCK_FILE, manual
 from tests.projects import files_added_by_git, read_files, write_files
 

@@ -15,7 +15,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from talos_stacks.cli.commands.new.files import project_files, write_project
+from talos_stacks.engine.project_update.release_files import project_files, write_project
 from talos_stacks.project import missing_fixes, requirements
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, entries_in, install
 from talos_stacks.project.lock import ProjectLock

@@ -12,12 +12,12 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 import pytest_asyncio
 
-from talos_stacks.cli.commands.status import evaluate
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_state as state
 from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.lock_holders import LockHolder
+from talos_stacks.engine.status import evaluate
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.machinery.releases.compatibility import CommunitySupport
 from tests.cli.machines import Commands

@@ -6,9 +6,11 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.commands.status.collect import ClusterObservation
-from talos_stacks.cli.commands.status.desired import DesiredState
-from talos_stacks.cli.commands.status.evaluate import (
+from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, Node
+from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.engine.status.collect import ClusterObservation
+from talos_stacks.engine.status.desired import DesiredState
+from talos_stacks.engine.status.evaluate import (
     Status,
     _cluster_findings,
     _expiry_findings,
@@ -18,8 +20,6 @@ from talos_stacks.cli.commands.status.evaluate import (
     _version_findings,
     rollout_blockers,
 )
-from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, Node
-from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView

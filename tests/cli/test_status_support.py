@@ -2,7 +2,7 @@
 
 from datetime import date, timedelta
 
-from talos_stacks.cli.commands.status.evaluate import TalosSupport
+from talos_stacks.engine.status.evaluate import TalosSupport
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.machinery.releases.compatibility import RELEASE_DATES
 

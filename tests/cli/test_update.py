@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.commands.new import files as release_files
-from talos_stacks.cli.commands.update.plan import plan_update
+from talos_stacks.engine.project_update import release_files
+from talos_stacks.engine.project_update.plan import plan_update
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.project.environment import reads_running_installation

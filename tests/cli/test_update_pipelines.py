@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from talos_stacks.cli.commands.new.files import project_files, release_lock
+from talos_stacks.engine.project_update.release_files import project_files, release_lock
 from talos_stacks.project import DATA
 from talos_stacks.project.managed_files import plan_managed_files
 from talos_stacks.project.missing_fixes import find_missing_fixes

@@ -12,10 +12,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.cli.commands.new.files import write_project
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine import command
 from talos_stacks.engine import updates as interactive
+from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.engine.stack import run_pulumi
 from talos_stacks.engine.tools import PULUMI, ToolError, plugins, sources
 from talos_stacks.engine.tools.plugins import NO_ACQUISITION, PLUGINS, install_plugins, is_verified, prepare_downloads

@@ -5,7 +5,7 @@ from functools import cache
 
 import pytest
 
-from talos_stacks.cli.commands.take.guard import check_secret_uses
+from talos_stacks.engine.pull_request.guard import check_secret_uses
 from talos_stacks.machineconfig import Patch
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machineconfig.plan import unchecked_plan

@@ -25,12 +25,12 @@ KINDS = {
     "identity": r"identity|roster|trust|talos/guard|proxmox/guests|up/preparation",
     "kubeadm": r"kubeadm|rollout/migration|inputs/pki|running_cluster",
     "locks": r"[/_]lock|recovery/recover",
-    "plans": r"saved_plan|state/guards|confirmed_inputs|approval/|fingerprint",
+    "plans": r"saved_plan|state/guards|confirmed_inputs|approval|fingerprint",
     "ports": r"engine/ports/|platforms/.*gateway|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
     "resuming": r"(begun|failed|unfinished)_update|interrupted|leftover|nodes/guards|bootstrap\.|effect_gate|/steps",
     "secrets": r"secret|mask|redaction|machine_config|start_guards|pulumi_run",
-    "snapshots": r"snapshot|etcd_backup|etcd/restore",
+    "snapshots": r"snapshot|etcd_backup|etcd/restore|restore_checks",
     "time-limit": r"time_limit|deadline|changes/operations",
 }
 """Shorthands for parts of the scope, as patterns that a path contains. A module does not need to match one."""

@@ -7,7 +7,6 @@ from unittest.mock import Mock
 import httpx
 import pytest
 
-from talos_stacks.cli.commands.status.gateway import query_open_ports
 from talos_stacks.clients.openstack import CloudError
 from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError
@@ -17,6 +16,7 @@ from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.status.gateway import query_open_ports
 from talos_stacks.platforms.clients import ProxmoxLogin, ScalewayLogin, UntrustedError, openstack_login, platform_client
 from talos_stacks.platforms.trust import TRUST_PLATFORM
 from talos_stacks.state import StateIndex

@@ -1,1 +1,1 @@
-"""The commands. Each is a module or package of the same name, with an ``add`` function that registers its parser."""
+"""The commands. Each is a module or package of the same name, which defines a click command or group."""

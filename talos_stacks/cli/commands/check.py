@@ -13,7 +13,7 @@ from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stack_names
 from talos_stacks.cli.output.reports import print_checks
 from talos_stacks.core.console.hints import address_hints_to
-from talos_stacks.core.console.terminal import colorize, print_json, print_result, warn
+from talos_stacks.core.console.terminal import colorize, print_json, print_lines, warn
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.checks import (
     cross_stack_warnings,
@@ -117,8 +117,7 @@ def run(options: CheckOptions) -> int:
     else:
         if project_findings or project_warnings:
             results.append(StackResult("project", project_findings, warnings=project_warnings))
-        for line in _format_results(results):
-            print_result(line)
+        print_lines(_format_results(results))
     return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
 
 

@@ -18,7 +18,7 @@ from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.cli.output.pulumi_run import UpdateResult, new_log, run_update
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED
-from talos_stacks.core.console.terminal import colorize, print_progress, print_result, printable
+from talos_stacks.core.console.terminal import colorize, print_lines, print_progress, printable
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import DEPLOYED_ROSTER, DESTROY
 from talos_stacks.core.progress import WARNING_PREFIX
@@ -258,5 +258,4 @@ class DestroyProgress:
     def _print_summary(self, details: Sequence[str] = ()) -> None:
         subject = f"The destruction of {self._stack.name}"
         outcome = summary.outcome_lines(subject, self._result, time.monotonic() - self._started)
-        for line in (*outcome, *details, summary.log_line(self._log)):
-            print_result(line)
+        print_lines((*outcome, *details, summary.log_line(self._log)))

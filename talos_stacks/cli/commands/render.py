@@ -189,9 +189,7 @@ def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, 
         origins = prepared.origins(node) if options.origins else None
         secret_paths: Iterable[DocumentPath] = ()
         if options.show_secrets:
-            from talos_stacks.engine.configs.compare import (
-                rendered_side,  # imports the modules for diffs, which is slow
-            )
+            from talos_stacks.engine.configs.compare import rendered_side  # slow to import
 
             secret_paths = rendered_side(prepared, node, final).secret_paths
         elif origins:

@@ -9,7 +9,7 @@ from talos_stacks.cli.options import Options, load_context, selected_stack
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
+from talos_stacks.engine.cluster.context import ClusterContext, find_node, run_async
 from talos_stacks.engine.cluster.outages import (
     CommandLock,
     back_up_before,
@@ -27,7 +27,7 @@ from talos_stacks.lifecycle.node_removal.run import remove_node, require_respons
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure
 from talos_stacks.lifecycle.updates.differences import Requirements
-from talos_stacks.topology import Migration, Node, Topology
+from talos_stacks.topology import Migration, Node
 
 _ABOUT = """Erase a node's system partitions, including the local volumes in /var, and remove the node from the
 cluster, as when it retires. Its machine then waits in maintenance mode.
@@ -142,11 +142,3 @@ def _warn_about_port_forward(context: ClusterContext, node: Node) -> None:
             f" with `talos-stacks recover --stack {context.stack.name}`"
         )
         warn(print_progress, message)
-
-
-def find_node(topology: Topology, name: str) -> Node:
-    """Return a node by name, including one that is retiring. Raises CliError."""
-    nodes = {node.name: node for node in (*topology.nodes, *topology.retiring)}
-    if name not in nodes:
-        raise CliError(f"there is no node {name} in {topology.name}; available nodes: {', '.join(nodes)}")
-    return nodes[name]

@@ -1,17 +1,13 @@
 """`talos-stacks schema`: print the JSON schema of stack files, for editors."""
 
-import json
-from functools import cache
-from pathlib import Path
-
 import click
 
 from talos_stacks.cli.decorators import command
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.core.console.terminal import print_result, print_verbatim
-from talos_stacks.topology.schema import stack_schema
+from talos_stacks.project import SCHEMA_FILE
+from talos_stacks.topology.schema import schema_text
 
-FILE = Path("docs", "stack.schema.json")
 _ABOUT = """Print the JSON schema of Pulumi.NAME.yaml. Editors find it through the first line of a stack file, and
 use it to complete keys and validate single values. Rules that involve several values are enforced by
 `check` and by previews. The output is always JSON, so there is no --output."""
@@ -21,20 +17,14 @@ _EPILOG = """examples:
 
 
 @command("schema", help=_ABOUT, epilog=_EPILOG)
-@click.option("--write", is_flag=True, help=f"write the schema to {FILE} instead")
+@click.option("--write", is_flag=True, help=f"write the schema to {SCHEMA_FILE} instead")
 def run(options: Options, write: bool) -> int:
     """Print the schema, or write it."""
     if write:
-        path = resolve_project(options) / FILE
+        path = resolve_project(options) / SCHEMA_FILE
         path.parent.mkdir(exist_ok=True)
         path.write_text(schema_text(), encoding="utf-8")
         print_result(f"wrote {path}")
     else:
         print_verbatim(schema_text().rstrip())
     return 0
-
-
-@cache
-def schema_text() -> str:
-    """Return the content of the schema file."""
-    return f"{json.dumps(stack_schema(), indent=2)}\n"

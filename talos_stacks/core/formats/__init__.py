@@ -12,6 +12,6 @@ These readers of old data are elsewhere, because they register resources or need
 - ``talos_stacks/lifecycle/node_removal/run.py``: a Membership without the identity of its machine
 - ``talos_stacks/machineconfig/templates/deprecated.py``: old template variables
 - ``talos_stacks/machineconfig/disk_settings.py``: volumes that were selected by their serial number
-- ``talos_stacks/cli/commands/update/plan.py`` and ``talos_stacks/project/file_history.json``: projects with copies of
+- ``talos_stacks/engine/project_update/plan.py`` and ``talos_stacks/project/file_history.json``: projects with copies of
   the built-in patches
 """

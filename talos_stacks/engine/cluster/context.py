@@ -258,3 +258,11 @@ def run_async(operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
         raise CliError(f"the credentials cannot be used: {error}") from None
     except (TalosError, NotReady, SnapshotError, OperationError) as error:
         raise CliError(str(error)) from None
+
+
+def find_node(topology: Topology, name: str) -> Node:
+    """Return a node by name, including one that is retiring. Raises CliError."""
+    nodes = {node.name: node for node in (*topology.nodes, *topology.retiring)}
+    if name not in nodes:
+        raise CliError(f"there is no node {name} in {topology.name}; available nodes: {', '.join(nodes)}")
+    return nodes[name]

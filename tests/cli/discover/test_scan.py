@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from talos_stacks.cli.commands.doctor import bare_metal
 from talos_stacks.clients.talos import Client
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_state
 from talos_stacks.engine.configs.rendered_configs import prepare
+from talos_stacks.engine.doctor import bare_metal
 from talos_stacks.engine.stack_file import read
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.inspection.fit import check_fit

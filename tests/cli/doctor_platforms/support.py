@@ -10,8 +10,8 @@ import httpx
 import pytest
 
 from talos_stacks.cli.commands.doctor import _print_results
-from talos_stacks.cli.commands.doctor.platform import check_platform
-from talos_stacks.cli.commands.doctor.results import CheckTarget
+from talos_stacks.engine.doctor.platform import check_platform
+from talos_stacks.engine.doctor.results import CheckTarget
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import Finding, Severity
 from talos_stacks.topology import load
@@ -35,7 +35,7 @@ def diagnose(
 
     with pytest.MonkeyPatch.context() as patch:
         mock_http(patch, respond)
-        patch.setattr("talos_stacks.cli.commands.doctor.platform.find_tool", lambda _: Path("pulumi"))
+        patch.setattr("talos_stacks.engine.doctor.platform.find_tool", lambda _: Path("pulumi"))
         patch.setattr("talos_stacks.engine.backend.secret_config", lambda _: config)
         patch.setattr("talos_stacks.engine.backend.resources", lambda _: state)
         return list(check_platform(CheckTarget(Path(), stack, load(cluster) if part == "cluster" else None)))

@@ -21,7 +21,7 @@ def test_example_stack_without_secrets_contacts_no_platform(stack, checkout, run
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
     for file in ROOT.glob("Pulumi.*.yaml"):
         shutil.copy(file, checkout)
-    monkeypatch.setattr("talos_stacks.cli.commands.doctor.backend.find_tool", lambda _: None)
+    monkeypatch.setattr("talos_stacks.engine.doctor.backend.find_tool", lambda _: None)
     monkeypatch.setattr(httpx.HTTPTransport, "handle_request", Mock(side_effect=OSError))
     monkeypatch.setattr(httpx, "AsyncClient", None)
     last = json.loads(run("doctor", "--stack", stack, "--output", "json")[1])[-1]

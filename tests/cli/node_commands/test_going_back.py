@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.cli.commands.status import collect
 from talos_stacks.engine import backend, stack_state
 from talos_stacks.engine.cluster.unfinished import revert_removals
+from talos_stacks.engine.status import collect
 from talos_stacks.lifecycle.kubeadm_removal.machine import REMOVAL
 from talos_stacks.lifecycle.node.annotations import CORDON, WORKLOADS
 from talos_stacks.topology import load

@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.cli.commands.status import collect
 from talos_stacks.core import tokens
 from talos_stacks.engine import backend
+from talos_stacks.engine.status import collect
 from talos_stacks.lifecycle.inspection.effects import Inspection
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
 from talos_stacks.state.differences import Differences

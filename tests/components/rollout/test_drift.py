@@ -10,9 +10,9 @@ import pytest
 from talos_stacks.components.rollout import time_limit
 from talos_stacks.components.update import observe
 
-from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.clients.kubernetes import Node
 from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, PRECEDES_UPDATE
+from talos_stacks.engine.status.desired import DesiredState
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase

@@ -2,10 +2,10 @@
 
 import pytest
 
-from talos_stacks.cli.commands.status.collect import ClusterObservation
-from talos_stacks.cli.commands.status.desired import DesiredState
-from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.status.collect import ClusterObservation
+from talos_stacks.engine.status.desired import DesiredState
+from talos_stacks.engine.status.evaluate import Status
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster

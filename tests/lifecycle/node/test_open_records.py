@@ -7,13 +7,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli.commands.doctor.cluster import _check_open_records
 from talos_stacks.cli.commands.preview import all_stacks, json_format, markdown, text
 from talos_stacks.cli.commands.preview.summary import Preview
-from talos_stacks.cli.commands.status.collect import ClusterObservation
-from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.display import _etcd_summary
-from talos_stacks.cli.commands.status.evaluate import Status, rollout_blockers
+from talos_stacks.engine.doctor.cluster import _check_open_records
+from talos_stacks.engine.status.collect import ClusterObservation
+from talos_stacks.engine.status.desired import DesiredState
+from talos_stacks.engine.status.evaluate import Status, rollout_blockers
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
@@ -196,7 +196,7 @@ def test_status_counts_the_etcd_members_that_are_not_up(memory, up, summary, mon
     ("answer", "message"), [([RECORD], "w1: the shop is missing"), (Unknown("", ""), "not checked")]
 )
 def test_doctor_names_the_record_and_blocks_no_repair(answer, message, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.commands.doctor.cluster.find_open_records", lambda *_: answer)
+    monkeypatch.setattr("talos_stacks.engine.doctor.cluster.find_open_records", lambda *_: answer)
     (diagnosis,) = _check_open_records(None, None)
     assert diagnosis.severity == Severity.WARNING and diagnosis.message.startswith(message)
 

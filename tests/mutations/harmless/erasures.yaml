@@ -5,7 +5,6 @@ equivalent:
     'show_plans always plan.changes': Only `up --all` calls it, which previews every stack. The check narrows the type.
     'require_unchanged never plan.preview is None': >-
       A preview is skipped only with --yes and for a single stack, and then nothing calls this. The check narrows the type.
-  talos_stacks/cli/commands/up/stack_update.py:
     'apply_update never plan.has_steps': A plan with steps passes its question only with --yes or a terminal, the other two operands.
     '_end_without_update always plan.changes': A plan without a preview counts as having steps, so it never gets here.
   talos_stacks/engine/erasures.py:

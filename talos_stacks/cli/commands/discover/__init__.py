@@ -18,7 +18,7 @@ from talos_stacks.cli.commands.discover.nodes import (
     records_by_node,
     without_other_machines,
 )
-from talos_stacks.cli.commands.discover.scan import Scan, parse_targets, scan
+from talos_stacks.cli.commands.discover.scan import Scan, boot_new_servers, parse_targets, scan
 from talos_stacks.cli.commands.discover.settings import ask_for_disk
 from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
@@ -93,8 +93,6 @@ def run(options: DiscoverOptions) -> int:
     elif options.role:
         raise CliError("--role names the role of the nodes that --write adds; add --write")
     if stack and options.boot:
-        from talos_stacks.cli.commands.discover.scan import boot_new_servers  # slow to import
-
         boot_new_servers(stack)
     if not options.targets:
         first = {node["name"]: address for address, node in reversed(nodes.items())}

@@ -40,9 +40,8 @@ def run(options: Options, rotate: bool) -> int:
     identities_text = backend.secret_config(stack).get(SNAPSHOT_IDENTITY_KEY, "")
     if rotate or not identities_text:
         identities_text = f"{settings.new_identity()}\n{identities_text}".strip()
-        backend.set_secret(
-            stack, SNAPSHOT_IDENTITY_KEY, identities_text
-        )  # first, so that no snapshot is encrypted to a lost key
+        # This comes first, so that no snapshot is encrypted to a lost key.
+        backend.set_secret(stack, SNAPSHOT_IDENTITY_KEY, identities_text)
         next_step = labs.ONLY_IN_LAB if is_simulated() else f"commit {stack.path.name}"
         print_progress(f"stored {SNAPSHOT_IDENTITY_KEY} as a secret of stack {stack.name}; {next_step}")
     recipient, *older = (

@@ -2,13 +2,12 @@
 
 import click
 
-from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import run_async
+from talos_stacks.engine.cluster.context import find_node, run_async
 from talos_stacks.engine.cluster.outages import (
     CommandLock,
     back_up_before,

@@ -8,7 +8,6 @@ from pathlib import Path
 import click
 
 from talos_stacks.cli.commands.etcd.decrypt import identity_option, read_identity
-from talos_stacks.cli.commands.etcd.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
@@ -18,6 +17,7 @@ from talos_stacks.core.console.terminal import print_progress, print_result, war
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import ClusterContext, run_async
 from talos_stacks.engine.cluster.outages import CommandLock, own_keys, warn_about_erased_disks
+from talos_stacks.engine.cluster.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
 from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState

@@ -5,13 +5,12 @@ from pathlib import Path
 
 import click
 
-from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.core.console.terminal import print_json, print_result
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import run_async
+from talos_stacks.engine.cluster.context import find_node, run_async
 from talos_stacks.engine.cluster.outages import snapshot_target
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot
 from talos_stacks.lifecycle.snapshots.settings import check_recipients

@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.options import Options, load_context
-from talos_stacks.core.console.terminal import colorize, format_table, print_json, print_result
+from talos_stacks.core.console.terminal import colorize, format_table, print_json, print_lines, print_result
 from talos_stacks.engine.cluster.context import ClusterContext, run_async
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
@@ -40,8 +40,7 @@ def run(options: Options) -> int:
     if options.output == "json":
         print_json({"stack": context.stack.name, "members": rows, "findings": problems})
     else:
-        for line in format_table([{name: _format_cell(name, value) for name, value in row.items()} for row in rows]):
-            print_result(line)
+        print_lines(format_table([{name: _format_cell(name, value) for name, value in row.items()} for row in rows]))
         for line in problems:
             print_result(colorize(line, "yellow"))
     if not rows:
@@ -67,24 +66,20 @@ def _rows(overview: EtcdReport) -> list[dict[str, Any]]:
 
 def _row(member: str, member_id: int, role: str | None, overview: EtcdReport) -> dict[str, Any]:
     status = overview.statuses.get(member)
-    row: dict[str, Any] = {"member": member, "id": f"{member_id:016x}" if member_id else None, "role": role}
-    reported = (
-        {
-            "dbSize": status.db_size,
-            "dbSizeInUse": status.db_size_in_use,
-            "raftTerm": status.raft_term,
-            "raftIndex": status.raft_index,
-            "raftAppliedIndex": status.raft_applied_index,
-            "version": status.version,
-            "storageVersion": status.storage_version,
-            "errors": list(status.errors),
-        }
-        if status
-        else {}
-    )
-    names = ("dbSize", "dbSizeInUse", "raftTerm", "raftIndex", "raftAppliedIndex", "version", "storageVersion")
-    alarms = None if overview.alarms is None else overview.alarms_of(member_id)
-    return row | dict.fromkeys((*names, "errors")) | reported | {"alarms": alarms}
+    return {
+        "member": member,
+        "id": f"{member_id:016x}" if member_id else None,
+        "role": role,
+        "dbSize": status.db_size if status else None,
+        "dbSizeInUse": status.db_size_in_use if status else None,
+        "raftTerm": status.raft_term if status else None,
+        "raftIndex": status.raft_index if status else None,
+        "raftAppliedIndex": status.raft_applied_index if status else None,
+        "version": status.version if status else None,
+        "storageVersion": status.storage_version if status else None,
+        "errors": list(status.errors) if status else None,
+        "alarms": None if overview.alarms is None else overview.alarms_of(member_id),
+    }
 
 
 def _format_cell(name: str, value: Any) -> str:

@@ -10,7 +10,7 @@ import click
 from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, shared_options
 from talos_stacks.cli.decorators import PATH, command, output_option
 from talos_stacks.cli.output.reports import counted, finding_json, print_checks
-from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.core.console.terminal import colorize, print_json, print_lines, print_progress
 from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Severity
 from talos_stacks.migration.kubeadm.preflight import (
@@ -128,8 +128,7 @@ def run(options: KubeadmOptions, token_file: str | None, write: Path | None, lis
     if options.output == "json":
         print_json(_to_json(report))
     else:
-        for line in format_report(report):
-            print_result(line)
+        print_lines(format_report(report))
     return 0 if report.is_clean else _EXIT_FINDINGS
 
 

@@ -9,7 +9,7 @@ import click
 from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, shared_options
 from talos_stacks.cli.decorators import PATH, command, new_stack_option, output_option
 from talos_stacks.cli.output.reports import counted, finding_json, location_json, print_written
-from talos_stacks.core.console.terminal import print_json, print_result
+from talos_stacks.core.console.terminal import print_json, print_lines
 from talos_stacks.engine.workspace.editing import write_stack_files
 from talos_stacks.migration.kubeadm import addons
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
@@ -85,8 +85,7 @@ def run(options: KubeadmOptions, platform: str | None, out: Path | None) -> int:
     if options.output == "json":
         print_json(_to_json(name, conversion), data_keys=("files",))
     else:
-        for line in format_report(conversion):
-            print_result(line)
+        print_lines(format_report(conversion))
     if out is not None and conversion.files:
         print_written(name, conversion.files, out)
     return _EXIT_FINDINGS if conversion.unsupported else 0

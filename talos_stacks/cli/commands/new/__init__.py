@@ -1,16 +1,16 @@
 """`talos-stacks new`: create a project with a first stack, or add a stack to a project."""
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import click
 
 from talos_stacks.cli.commands.discover.nodes import Completion, records_by_node
 from talos_stacks.cli.commands.discover.write import without_blanks
 from talos_stacks.cli.commands.new.discovery import Discovery
-from talos_stacks.cli.commands.new.files import stack_file, write_project
 from talos_stacks.cli.commands.new.questions import (
     DISCOVERED_KEYS,
     Answers,
@@ -28,9 +28,12 @@ from talos_stacks.cli.options import Options
 from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.engine.workspace.editing import write_stack_files
 from talos_stacks.findings import did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.migration import yaml_writer
+from talos_stacks.migration.yaml_writer import Commented
 from talos_stacks.project import StackRef, is_project
 from talos_stacks.project.environment import link_environment
 from talos_stacks.project.write_files import write_inventory
@@ -107,7 +110,7 @@ def run(options: NewOptions) -> int:
     name = answers["name"]
     if not exists:
         write_project(folder)
-    write_stack_files(name, {f"Pulumi.{name}.yaml": stack_file(result.cluster)}, folder, force=options.force)
+    write_stack_files(name, {f"Pulumi.{name}.yaml": _stack_file(result.cluster)}, folder, force=options.force)
     if records := records_by_node(result.cluster, discovery.machines.values()):
         write_inventory(StackRef(name, folder / f"Pulumi.{name}.yaml"), records)
     link_environment(folder)
@@ -200,3 +203,19 @@ def _next_steps(folder: Path, name: str, topology: Topology) -> Iterator[str]:
         networks = join_names(topology.network.nodes)
         yield f"`up` must run on a computer that can reach the nodes in {networks}."
         yield f"If this one cannot: {topology.platform.route_hint}"
+
+
+_VERSION_COMMENTS = {
+    "talos": "change this line to upgrade Talos",
+    "contract": "the config format; only `talos-stacks raise-contract` changes it",
+}
+
+
+def _stack_file(cluster: Mapping[str, Any]) -> str:
+    """Return the text of a stack file."""
+    versions = {
+        key: Commented(value, (_VERSION_COMMENTS[key],)) if key in _VERSION_COMMENTS else value
+        for key, value in cluster["versions"].items()
+    }
+    header = f"`talos-stacks rehearse --stack {cluster['name']}` creates this cluster on simulated machines."
+    return yaml_writer.stack_file([header], {**cluster, "versions": versions})

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.preview.summary import Preview, plan_of, step_kin
 from talos_stacks.core import tokens
 from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine import preview, update_preview
+from talos_stacks.engine import preview, saved_plans, update_preview
 from talos_stacks.engine.backend import pulumi_executable
 from talos_stacks.engine.configs.rendered_configs import stack_file_origin
 from talos_stacks.engine.erasures import find_erasures
@@ -49,8 +49,7 @@ def preview_update(
 @contextmanager
 def saving_plan(stack: StackFile, file: Path) -> Iterator[tuple[StateIndex, PulumiPreview]]:
     """Yield the state and the preview of the next update, and save its plan if the block succeeds too."""
-    from talos_stacks.engine import saved_plans
-    from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes  # these are slow to import
+    from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes  # slow to import
 
     def wait_for_nodes() -> None:
         with suppress(CliError):  # The preview reports a node that it cannot query.

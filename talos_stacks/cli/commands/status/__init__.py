@@ -5,12 +5,19 @@ from concurrent.futures import ThreadPoolExecutor
 
 import click
 
-from talos_stacks.cli.commands.status.exports import exporting
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.options import Options, project_folder, reject_with_all, selected_stack, selected_stack_ref
+from talos_stacks.cli.options import (
+    Options,
+    deployed_stack,
+    project_folder,
+    reject_with_all,
+    selected_stack,
+    selected_stack_ref,
+)
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend
 from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.status.exports import exporting
 from talos_stacks.project import stack_names
 
 _ABOUT = """Show the current state of all nodes, etcd and the Kubernetes API, and what is wrong with them. Nothing is
@@ -88,7 +95,6 @@ def run(options: Options, watch: bool, interval: float) -> int:
     with ThreadPoolExecutor() as executor:
         resources = None if options.talosconfig else executor.submit(backend.decrypted_resources, stack)
         from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state
-        from talos_stacks.cli.options import deployed_stack
         from talos_stacks.engine.stack_state import with_program_topology
 
         if resources is None:

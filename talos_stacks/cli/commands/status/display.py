@@ -2,17 +2,12 @@
 
 import asyncio
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from concurrent.futures import Future
-from contextlib import contextmanager
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.commands.status.collect import observe_cluster
-from talos_stacks.cli.commands.status.desired import DesiredState
-from talos_stacks.cli.commands.status.evaluate import Status
 from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.diagram import build_diagram
 from talos_stacks.cli.output.html_report import Page, html
@@ -23,23 +18,20 @@ from talos_stacks.core.console.terminal import (
     format_cell,
     format_table,
     print_json,
+    print_lines,
     print_markup,
-    print_result,
     supports_color,
 )
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine import backend, stack_state
-from talos_stacks.engine.cluster import running_configs
-from talos_stacks.engine.cluster.context import ClusterContext, load_topology, run_async
-from talos_stacks.engine.cluster.node_ports import reaching_nodes
-from talos_stacks.engine.cluster.unfinished import with_unfinished_work
+from talos_stacks.engine import backend
+from talos_stacks.engine.cluster.context import run_async
 from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.status.collect import observe_cluster
+from talos_stacks.engine.status.desired import DesiredState, load_desired
+from talos_stacks.engine.status.evaluate import Status
 from talos_stacks.findings import plural
-from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms import PLATFORMS
 
 _PAGE_COLUMNS = {
     "version": "Talos",
@@ -84,32 +76,6 @@ def show(options: Options, stack: StackFile, resources: Future[backend.Resources
         return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials, pause))
 
 
-@contextmanager
-def load_desired(
-    stack: StackFile, source: Callable[[], backend.Resources] | Path
-) -> Iterator[tuple[ClusterContext, DesiredState]]:
-    """Render a stack, with the credentials from its decrypted resources or from a talosconfig. Raises CliError.
-
-    A gateway's ports to the nodes are open during the block.
-    """
-    plan, errors = unchecked_plan(load_topology(stack), stack.patches)
-    identity: Credentials | DeployedState
-    if isinstance(source, Path):
-        identity = running_configs.read_talosconfig(source)
-        resources = None
-    else:
-        needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
-        secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
-        entries = source()
-        resources = StateIndex(entries)
-        identity = stack_state.from_resources(stack, entries, secrets)
-    with reaching_nodes(stack, plan.topology):
-        if isinstance(identity, DeployedState):
-            identity = with_unfinished_work(identity, plan.topology)
-        context = ClusterContext.of(stack, plan.topology, identity)
-        yield context, replace(DesiredState.of(context, plan, errors), resources=resources)
-
-
 def clear_screen(options: Options) -> None:
     """Clear the terminal before each table of --watch."""
     if options.output == "text" and supports_color(sys.stdout):
@@ -130,8 +96,7 @@ async def _poll_and_print(
         elif options.output == "html":
             print_markup(render_status_page(status, desired.topology).rstrip())
         else:
-            for line in _format_status(status):
-                print_result(line)
+            print_lines(_format_status(status))
         sys.stdout.flush()
         if pause is None:
             break

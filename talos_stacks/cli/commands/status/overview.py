@@ -7,18 +7,18 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
-from talos_stacks.cli.commands.status.collect import observe_cluster
-from talos_stacks.cli.commands.status.desired import DIFFERS
-from talos_stacks.cli.commands.status.display import clear_screen, load_desired
-from talos_stacks.cli.commands.status.evaluate import Status
-from talos_stacks.cli.commands.status.exports import Export
+from talos_stacks.cli.commands.status.display import clear_screen
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.core.console.hints import address_hints_to
-from talos_stacks.core.console.terminal import colorize, format_cell, format_table, print_json, print_result, warn
+from talos_stacks.core.console.terminal import colorize, format_cell, format_table, print_json, print_lines, warn
 from talos_stacks.engine import backend
 from talos_stacks.engine.cluster.context import run_async
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_state import NotDeployedError, with_program_topology
+from talos_stacks.engine.status.collect import observe_cluster
+from talos_stacks.engine.status.desired import DIFFERS, load_desired
+from talos_stacks.engine.status.evaluate import Status
+from talos_stacks.engine.status.exports import Export
 from talos_stacks.engine.workspace.each_stack import Unreadable, read_each
 from talos_stacks.engine.workspace.stack_order import StackOrder
 from talos_stacks.findings import FindingsError, plural
@@ -62,8 +62,7 @@ def show_all(options: Options, order: StackOrder, exports: Mapping[str, Export],
     if options.output == "json":
         print_json({"stacks": rows})
     else:
-        for line in _format_rows(rows):
-            print_result(line)
+        print_lines(_format_rows(rows))
     sys.stdout.flush()
     if any(row["error"] for row in rows):
         return 1

@@ -24,7 +24,7 @@ from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.plan_text import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command, address_hints, hints_for
-from talos_stacks.core.console.terminal import colorize, print_result, printable
+from talos_stacks.core.console.terminal import colorize, print_lines, print_result, printable
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
@@ -106,8 +106,7 @@ class _ProjectRollout:
         if errors:
             hint = "no stack was changed; to update a single one, run `talos-stacks up --stack NAME`"
             raise CliError("\n".join([*errors, "no stack was changed" if self._options.plans else hint]))
-        for line in (*leading_erasures(self._erasure_lists()), *self._postponed):
-            print_result(line)
+        print_lines((*leading_erasures(self._erasure_lists()), *self._postponed))
         show_plans(self._plans, in_full=self._options.verbose)
 
     def confirm(self) -> None:
@@ -122,8 +121,7 @@ class _ProjectRollout:
             ]
             print_result(f"   {number}. {name}" + (f", after {join_names(earlier)}" if earlier else ""))
         if not self._options.yes:
-            for line in format_erasures(self._erasure_lists()):
-                print_result(line)
+            print_lines(format_erasures(self._erasure_lists()))
         ask(f"Apply this to {join_names(self._changing)}?", "no stack was changed", yes=self._options.yes)
 
     def apply(self) -> int:

@@ -38,7 +38,7 @@ def assess(stack: StackFile) -> Readiness:
     stack = with_program_topology(stack)
     if not stack.has_cluster:
         return Readiness(changed_at=history.changed_at)
-    from talos_stacks.cli.commands.up.cluster_problems import find_problems  # slow to import, and rarely needed
+    from talos_stacks.engine.status.cluster_problems import find_problems  # slow to import, and rarely needed
 
     return Readiness(find_problems(stack), history.changed_at)
 

@@ -28,7 +28,7 @@ from talos_stacks.cli.commands.up.summary import fence_lines
 from talos_stacks.cli.output.plan_text import format_erasures, leading_erasures
 from talos_stacks.cli.output.pulumi_run import new_log, run_update
 from talos_stacks.core.console.entrypoint import INTERRUPTED
-from talos_stacks.core.console.terminal import colorize, print_result
+from talos_stacks.core.console.terminal import colorize, print_lines, print_result
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.engine import backend
@@ -55,8 +55,7 @@ def show_plan(plan: PlannedUpdate) -> None:
     """Print the erasures, the changes and the losses. Before a question, repeat the erasures, which scroll away."""
     erasures = {"": plan.erasure_descriptions}
     repeated = [] if plan.request.yes else format_erasures(erasures)
-    for line in (*leading_erasures(erasures), *plan.lines, *repeated):
-        print_result(line)
+    print_lines((*leading_erasures(erasures), *plan.lines, *repeated))
 
 
 def show_plans(plans: Mapping[str, PlannedUpdate], *, in_full: bool) -> None:
@@ -65,14 +64,12 @@ def show_plans(plans: Mapping[str, PlannedUpdate], *, in_full: bool) -> None:
     if in_full or len(merged) < 2:
         merged = {}
     if merged:
-        for line in merged_lines([*merged.values()]):
-            print_result(line)
+        print_lines(merged_lines([*merged.values()]))
     for name, plan in plans.items():
         lines = plan.cautions if name in merged else plan.lines
         if lines and plan.has_steps:
             print_result(colorize(f"In {name}", "bold"))
-        for line in lines:
-            print_result(line)
+        print_lines(lines)
 
 
 def _is_routine(changes: Preview) -> bool:
@@ -190,8 +187,7 @@ def _run_update(plan: PlannedUpdate, on_unverified: Callable[[], object]) -> int
         lines += ["", summary.kubeconfig_hint(stack.folder)]
     if plan.preview and (plan.preview.outage.given_up or plan.is_resumed):
         lines += fence_lines(stack, plan.preview.outage)
-    for line in lines:
-        print_result(line)
+    print_lines(lines)
     return exit_code(result)
 
 

@@ -1,0 +1,69 @@
+"""`talos-stacks manifests`: render a stack's Helm charts to files that previews and nodes use."""
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from talos_stacks.cli.decorators import command, stack_option
+from talos_stacks.cli.options import Options, resolve_project, selected_stacks
+from talos_stacks.cli.usage import Group
+from talos_stacks.core.console.terminal import print_progress, print_result, warn
+from talos_stacks.core.errors import CliError
+from talos_stacks.core.files import replace_file
+from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.tools import HELM, ensure_tool
+from talos_stacks.engine.workspace.charts import Charts
+from talos_stacks.machineconfig.helm.rendering import Helm
+
+_UPDATE_ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a
+preview then needs neither Helm nor network access. Only outdated charts are rendered again. Helm 4 is taken
+from PATH, or built once from its Go module.
+
+A chart without a digest is fetched but not rendered; its digest is printed for the stack file. Each
+chart is rendered twice and rejected if the results differ, for example because it generates a key.
+Images without a fixed tag are rejected too. Install hooks are kept with `hooks: apply`, and
+other hooks and tests are skipped. Helm and the files only see placeholders for secrets.
+
+Either all charts are written or none."""
+_UPDATE_EPILOG = """examples:
+  talos-stacks manifests update                    # all stacks
+  talos-stacks manifests update --stack staging"""
+
+
+@command("update", short_help="render outdated charts to files", help=_UPDATE_ABOUT, epilog=_UPDATE_EPILOG)
+@stack_option()
+def update(options: Options) -> int:
+    """Render missing and outdated charts, and delete the files of charts that were removed."""
+    folder = resolve_project(options)
+    stacks = [Charts(file, load_topology(file)) for file in selected_stacks(options)]
+    outdated = {stack: names for stack in stacks if (names := stack.outdated())}
+    texts: dict[Path, str] = {}
+    if outdated:
+        program = ensure_tool(HELM, print_progress)
+        with TemporaryDirectory(prefix="talos-stacks-") as temporary:
+            for number, (stack, names) in enumerate(outdated.items()):
+                scratch = Path(temporary) / str(number)
+                scratch.mkdir()
+                texts |= stack.render(Helm(program, scratch), names)
+    if errors := [line for stack in stacks for line in stack.error_lines()]:
+        raise CliError("\n".join(["nothing was written", *errors]))
+    for stack in stacks:
+        for warning in stack.warnings:
+            warn(str(stack.file.locate(warning)))
+    for path, text in texts.items():
+        replace_file(path, text)
+        print_result(f"rendered {path.relative_to(folder)}")
+    for path in (path for stack in stacks for path in stack.obsolete_files()):
+        path.unlink()
+        print_result(f"removed {path.relative_to(folder)}: its chart is no longer in the stack file")
+    if not texts:
+        print_result("all charts are up to date")
+    return 0
+
+
+_ABOUT = "Manage the manifests that the control planes apply to Kubernetes."
+_EPILOG = """examples:
+  talos-stacks manifests update --stack staging
+  talos-stacks manifests update --help"""
+
+
+group = Group("manifests", commands=[update], help=_ABOUT, epilog=_EPILOG)

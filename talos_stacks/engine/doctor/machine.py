@@ -1,0 +1,159 @@
+"""Check the local machine: Pulumi, its language host and plugins, and the virtual environment."""
+
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from talos_stacks.engine.doctor.results import CheckTarget, failure, notice, passed
+from talos_stacks.engine.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
+from talos_stacks.engine.tools.plugins import find_plugin, package_version
+from talos_stacks.engine.tools.shims import find_language_host
+from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
+from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.project.lock import read_lock
+from talos_stacks.project.release import installed_release
+from talos_stacks.topology.platforms import PROVIDERS
+
+_OWN_PROGRAM = "create it with talos-stacks in it, as in docs/how-to/library.md#set-up-the-project"
+
+
+def check_pulumi(_: CheckTarget) -> Iterator[Finding]:
+    """Check that a supported Pulumi is on PATH, is cached, or can be downloaded or built."""
+    executable, problem = find_tool(PULUMI), "pulumi is not on PATH"
+    if path := shutil.which(PULUMI.name):
+        problem = version_problem(PULUMI, Path(path))
+    if executable:
+        yield _diagnose_pulumi(executable)
+        if path and problem:
+            hint = f"install pulumi {PULUMI.version}, or use `talos-stacks up` instead of plain `pulumi up`"
+            yield notice("pulumi on PATH", problem, hint)
+    else:
+        yield _diagnose_missing_pulumi(problem)
+
+
+def _diagnose_pulumi(executable: Path) -> Finding:
+    numbers = version_of(PULUMI, executable) or ()
+    found = f"pulumi {format_version(numbers)}, {executable}"
+    if numbers <= tuple(map(int, PULUMI.version.split("."))):
+        return passed("engine", found)
+    message = f"{found}, is newer than {PULUMI.version}, the newest that this talos-stacks was tested with"
+    return notice("engine", message, f"to use {PULUMI.version} instead, set {PIN_VARIABLE}=on")
+
+
+def _diagnose_missing_pulumi(problem: str) -> Finding:
+    try:
+        can_download, can_build = download_host(), is_fallback_allowed() and shutil.which("go")
+    except ToolError as error:
+        return failure("engine", str(error))
+    if can_download:
+        return notice("engine", f"{problem}; the first run will download pulumi {PULUMI.version}")
+    if can_build:
+        return notice("engine", f"{problem}; the first run will build it, which takes {PULUMI.build_time}")
+    hint = f"install pulumi, or unset {DOWNLOADS_VARIABLE}"
+    return failure("engine", f"{problem}, downloads are off, and Go is not available to build it", hint)
+
+
+def check_language_host(_: CheckTarget) -> Iterator[Finding]:
+    """Check for the Python language host, which is part of Pulumi's official releases."""
+    pulumi = find_tool(PULUMI)
+    if executable := find_language_host(pulumi):
+        yield passed("language host", str(executable))
+    elif pulumi:
+        hint = "`talos-stacks up` uses a built-in fallback; for plain `pulumi up`, install an official Pulumi release"
+        yield notice("language host", "pulumi-language-python is neither beside pulumi nor on PATH", hint)
+
+
+def check_virtualenv(subject: CheckTarget) -> Iterator[Finding]:
+    """Check the project's virtual environment, and that this talos-stacks is the version it pins."""
+    is_generated = _is_generated(subject.folder)
+    options = {"virtualenv": ".venv"} if is_generated else _runtime_options(subject.folder)
+    if name := options.get("virtualenv"):
+        python_path = subject.folder / name / "bin/python"
+        if not python_path.exists():
+            problem = f"{subject.folder} has no {name}, which Pulumi runs the program in"
+            yield failure("program", problem, "talos-stacks update" if is_generated else _OWN_PROGRAM)
+            return
+        if options.get("toolchain", "pip") == "pip" and not _succeeds(str(python_path), "-m", "pip", "--version"):
+            problem = f"`python -m pip` fails in {name}, and Pulumi runs it before every preview"
+            alternative = ", or remove .venv and run `talos-stacks update`" if is_generated else ""
+            yield failure("pip", problem, f"{python_path} -m ensurepip{alternative}")
+    current = installed_release()
+    requirements = subject.folder / "requirements.txt"
+    text = requirements.read_text(encoding="utf-8") if requirements.exists() else ""
+    pinned = re.search(r"^talos-stacks(?:==| @ \S+/talos_stacks-)([^\s-]+)", text, re.M)
+    python = ".".join(map(str, sys.version_info[:3]))
+    if pinned and pinned[1] != current:
+        move = "move the project to this release with `talos-stacks update`" if is_generated else "change that pin"
+        hint = f"install talos-stacks {pinned[1]}, or {move}"
+        yield failure("program", f"this is talos-stacks {current}, but requirements.txt pins {pinned[1]}", hint)
+    else:
+        yield passed("program", f"talos-stacks {current}, Python {python}")
+
+
+def _is_generated(folder: Path) -> bool:
+    """Return whether `talos-stacks new` wrote the project. `update` would fill any other with the standard files."""
+    try:
+        lock = read_lock(folder)
+    except FindingsError:  # `check` reports that.
+        return False
+    if lock:
+        return bool(lock.version)
+    is_checkout = (folder / "talos_stacks").is_dir()
+    return (folder / "stacks.mk").is_file() and not is_checkout  # as the releases without a lock file wrote it
+
+
+def _runtime_options(folder: Path) -> Mapping[str, str]:
+    try:
+        options = load((folder / "Pulumi.yaml").read_text(encoding="utf-8-sig"))[0]["runtime"]["options"]
+        return {key: str(value) for key, value in options.items()}
+    except (OSError, ValueError, ConfigError, LookupError, TypeError, AttributeError):  # Pulumi reports the file.
+        return {}
+
+
+def _succeeds(*command: str) -> bool:
+    try:
+        return subprocess.run(command, capture_output=True, check=False).returncode == 0
+    except OSError:
+        return False
+
+
+def check_plugins(subject: CheckTarget) -> Iterator[Finding]:
+    """Check for the provider plugins that an update starts."""
+    providers = ["talos"]
+    if subject.topology and (provider := PROVIDERS.get(subject.topology.platform.kind)):
+        providers.append(provider.package)
+    for name in providers:
+        if executable := find_plugin(name):
+            yield passed(f"plugin {name}", str(executable))
+        else:
+            message = f"{package_version(name)} is not installed; the first run downloads it from github.com"
+            yield notice(
+                f"plugin {name}",
+                message,
+                "without Internet access, install the offline bundle (docs/how-to/install.md)",
+            )
+
+
+def check_namespaces(_: CheckTarget) -> Iterator[Finding]:
+    """Check that the kernel allows the namespaces that isolate the lab. Real stacks need none."""
+    hint = "real stacks are not affected; see docs/reference/lab.md#allow-namespaces"
+    if not shutil.which("unshare"):
+        yield notice("lab", "needs Linux namespaces, which cannot be checked without `unshare`", hint)
+    elif any(_succeeds("unshare", *user, "--net", "--mount", "true") for user in (["--map-root-user"], [])):
+        yield passed("lab", "the kernel allows its namespaces")
+    else:
+        yield notice("lab", "the kernel denies the user and network namespaces for a rehearsal", hint)
+
+
+def check_tools(_: CheckTarget) -> Iterator[Finding]:
+    """Check for the optional tools talosctl and kubectl."""
+    missing = [name for name in ("talosctl", "kubectl") if not shutil.which(name)]
+    if missing:
+        yield notice("tools", f"not on PATH: {', '.join(missing)}; useful for operators, but not required")
+    else:
+        yield passed("tools", "talosctl and kubectl are on PATH")

@@ -1,0 +1,1 @@
+"""Observe a running cluster, and evaluate that against its files and its state."""

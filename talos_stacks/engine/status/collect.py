@@ -1,0 +1,200 @@
+"""Query a running cluster concurrently: every node, etcd, and Kubernetes through its endpoint."""
+
+import asyncio
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
+from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.core import tokens
+from talos_stacks.engine.status import gateway
+from talos_stacks.engine.status.gateway import OpenPorts
+from talos_stacks.lifecycle.health import cluster, etcd_maintenance
+from talos_stacks.lifecycle.health.cluster import NodeReport
+from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
+from talos_stacks.lifecycle.kubeadm_removal.machine import has_unfinished_removal
+from talos_stacks.lifecycle.manifests import unverified
+from talos_stacks.lifecycle.manifests.apply import describe_takeovers
+from talos_stacks.lifecycle.node.open_records import OpenRecords
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.platforms.proxmox.status import StaleVmReport, query_offline_hosts, query_stale_vms
+from talos_stacks.state import StateIndex
+from talos_stacks.state.report import OpenRecord
+from talos_stacks.state.update_records import NONE_CHANGED, ChangedNodes
+from talos_stacks.topology import Node, Topology
+
+_STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
+_CONCURRENCY = 100
+
+
+@dataclass(frozen=True)
+class ClusterObservation:
+    """The observed state of a cluster."""
+
+    machines: Mapping[str, NodeReport]
+    etcd: EtcdReport
+    kubernetes: Mapping[str, KubernetesNode] | None
+    """The Kubernetes Nodes, by node name. None if they could not be listed."""
+    kubernetes_error: str = ""
+    """Why the Nodes could not be listed."""
+    foreign: frozenset[str] = frozenset()
+    """The names of Nodes that do not run Talos."""
+    open_ports: OpenPorts = field(default_factory=OpenPorts)
+    unchecked: "NoKubeconfig | None" = None
+    """Set if the endpoint was not queried, because no control plane returned a kubeconfig."""
+    inspections: Mapping[str, Inspection] = field(default_factory=dict)
+    """What is not in effect on each node that responds."""
+    cut_off: frozenset[str] = frozenset()
+    """The names of the nodes that respond, but whose kubelet has stopped renewing its Lease."""
+    stale_vms: StaleVmReport = field(default_factory=StaleVmReport)
+    takeovers: tuple[str, ...] = ()
+    """A line for each manifest that another tool has taken over."""
+    offline_hosts: tuple[str, ...] = ()
+    """A line for each offline Proxmox VE host that has a node which does not respond."""
+    unfinished_removals: tuple[KubernetesNode, ...] = ()
+    """The kubeadm Nodes that an update has begun to remove."""
+    open_records: tuple[OpenRecord, ...] = ()
+
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether no node has responded."""
+        return all(report.unknown and not report.maintenance for report in self.machines.values())
+
+
+@dataclass(frozen=True)
+class NoKubeconfig:
+    """The reason why no control plane returned a kubeconfig. ``denied`` means that the role may not request one."""
+
+    reason: str
+    denied: bool = False
+
+
+async def observe_cluster(
+    topology: Topology,
+    credentials: Credentials,
+    secrets: Mapping[str, str],
+    resources: StateIndex | None = None,
+    changed: ChangedNodes = NONE_CHANGED,
+) -> ClusterObservation:
+    """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError.
+
+    With the decrypted ``resources`` of the state, the gateway and Proxmox VE are queried too.
+    """
+    slots = asyncio.Semaphore(_CONCURRENCY)
+    async with _STATUS_PROBE.client_pool(credentials) as client_pool:
+
+        async def query_node(node: Node) -> NodeReport:
+            async with slots:
+                return await cluster.query_node(client_pool, node)
+
+        etcd, (kubernetes, rollouts), machines, open_ports, stale_vms = await asyncio.gather(
+            etcd_maintenance.collect_report(client_pool, topology.members),
+            _list_kubernetes_nodes(client_pool, topology),
+            asyncio.gather(*map(query_node, topology.nodes)),
+            gateway.query_open_ports(topology, secrets, resources),
+            query_stale_vms(resources or StateIndex()),
+        )
+        reports = dict(zip((node.name for node in topology.nodes), machines, strict=True))
+        heartbeats = {beat.node.name: beat for beat in kubernetes} if isinstance(kubernetes, list) else {}
+        listed = [heartbeat.node for heartbeat in heartbeats.values()]
+        addresses = {node.name: str(node.address) for node in topology.nodes}
+        matched = nodes.match(addresses, listed) if isinstance(kubernetes, list) else None
+        cut_off = set[str]()
+
+        async def inspect(node: Node) -> tuple[str, Inspection]:
+            async with slots:
+                found = (matched or {}).get(node.name)
+                if found and await _is_cut_off(client_pool, node, reports[node.name], heartbeats[found.name]):
+                    cut_off.add(node.name)
+                return node.name, await _inspect(client_pool, topology, node, reports[node.name])
+
+        responding = (node for node in topology.nodes if not reports[node.name].unknown)
+        inspections = dict(await asyncio.gather(*map(inspect, responding)))
+    observed = ClusterObservation(
+        reports, etcd, matched, open_ports=open_ports, inspections=inspections, stale_vms=stale_vms
+    )
+    silent = [name for name, report in reports.items() if report.unknown and not report.maintenance]
+    observed = replace(observed, offline_hosts=tuple(await query_offline_hosts(resources or StateIndex(), silent)))
+    if isinstance(kubernetes, NoKubeconfig):
+        return replace(observed, kubernetes_error=kubernetes.reason, unchecked=kubernetes)
+    if isinstance(kubernetes, str):
+        return replace(observed, kubernetes_error=kubernetes)
+    foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
+    observed = replace(observed, unfinished_removals=tuple(filter(has_unfinished_removal, listed)))
+    records = replace(OpenRecords.of((*topology.nodes, *topology.retiring), listed), rollouts=rollouts).due_in(
+        topology, changed
+    )
+    observed = replace(observed, open_records=tuple(records))
+    takeovers = await _query_takeovers(topology, reports, credentials, resources)
+    return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
+
+
+async def _query_takeovers(
+    topology: Topology, reports: Mapping[str, NodeReport], credentials: Credentials, resources: StateIndex | None
+) -> list[str]:
+    """A held control plane is asked last, because it may list outdated manifests."""
+    responding = [node for node in topology.controlplanes if not reports[node.name].unknown]
+    control_planes = [NodeRef.of(node) for node in sorted(responding, key=lambda node: node.hold)]
+    stored = resources.only(tokens.MANIFESTS) if resources else None
+    return await describe_takeovers(
+        control_planes, credentials, set(stored.input("manifests") or ()) if stored else None
+    )
+
+
+async def _is_cut_off(client_pool: ClientPool, node: Node, report: NodeReport, heartbeat: Heartbeat) -> bool:
+    """Return whether a Lease is overdue. The node's clock decides; the local one only saves the calls to read it."""
+    if not heartbeat.node.is_reporting:
+        return True
+    timeout = renewal_timeout(report.active or "")
+    if not heartbeat.renewed or abs(time.time() - heartbeat.renewed) < timeout:
+        return False
+    age = await heartbeat.age(await client_pool.client(node))
+    return age is not None and age > timeout
+
+
+async def _inspect(client_pool: ClientPool, topology: Topology, node: Node, report: NodeReport) -> Inspection:
+    """Check the effects of the active config. A role that cannot read it still sees failed volumes and services."""
+    try:
+        config = (
+            parse_configuration(report.active, lenient=True) if report.active else Configuration((), DEFAULT_RELEASE)
+        )
+    except ConfigError:
+        return Inspection({}, {"machine config": "it cannot be parsed"})
+    client = await client_pool.client(node)
+    return await inspect_node(RunningNode(topology, node, client, config))
+
+
+async def _list_kubernetes_nodes(
+    client_pool: ClientPool, topology: Topology
+) -> tuple[list[Heartbeat] | str | NoKubeconfig, unverified.Rollouts]:
+    """Return the Nodes and their Leases from the endpoint, or why that failed, and the manifests' open entries."""
+    last_error = ""
+    control_planes = topology.members if client_pool.has_kubeadm_credentials else topology.controlplanes
+    for control_plane in control_planes:  # any of them can issue a kubeconfig
+        try:
+            context = await client_pool.kubernetes_context(control_plane)
+        except (TalosError, CredentialsError) as error:
+            if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED:
+                return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True), {}
+            last_error = str(error)
+            continue
+        try:
+            async with Client(
+                address_map.url(topology.endpoint.host, topology.endpoint.port),
+                context,
+                timeout=_STATUS_PROBE.call_timeout,
+            ) as client:
+                renewals = await nodes.last_heartbeats(client)
+                listed = [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]
+                return listed, await unverified.observe(client)
+        except KubernetesError as error:
+            return str(error), {}
+    return NoKubeconfig(last_error), {}
