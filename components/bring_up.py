@@ -11,7 +11,7 @@ from .kubeconfig import guard_kubeconfig, oidc_kubeconfig, public_kubeconfig
 from .machines import Platform
 from .runtime.sdk import stand_for
 from .runtime.unknown import NewCredentials, hiding_substitutes, new_cas
-from .update.machines import finish_update, step_args
+from .update.machines import finish_update
 from .update.report import report_differences, with_inputs
 from .update.secrets_rotation import SecretsRotation
 from .update.shared import update_for
@@ -53,9 +53,10 @@ class BringUp(pulumi.ComponentResource):
         topology, deployed, secrets = change.plan.topology, change.deployed, shared.secrets
         self._transformations = [*self._transformations, *hiding_substitutes(topology)]
         report_differences(change, shared)
-        steps = BringUpSteps(self, step_args(change, shared, machines), opts.depends_on if opts else None)
+        steps = BringUpSteps(self, change, shared, machines, opts.depends_on if opts else None)
         self._credentials = secrets.credentials
-        self._finished = with_inputs(change, secrets.bundle, finish_update(change, shared, machines.rollout, steps))
+        finished = finish_update(change, shared, machines.rollout, steps.kubeconfig)
+        self._finished = with_inputs(change, secrets.bundle, finished)
 
         renewed = update.loader.renewal.renewed
         new_credentials = NewCredentials(new_cas(topology, deployed), renewed, deployed.needs_secrets_import)

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Self
+from typing import Self
 
 import pulumi
 
@@ -94,8 +94,9 @@ class MachineConfig(pulumi.ComponentResource):
 def config_text(args: MachineConfigArgs) -> pulumi.Output[str]:
     """Generate a node's machine config without registering a resource."""
 
-    def generate(resolved: Sequence[Any]) -> str:
-        bundle, patches = resolved
+    def generate(bundle: Bundle, patches: Sequence[Patch]) -> str:
         return generate_configuration(generate_args(args.topology, args.node, patches, bundle))
 
-    return pulumi.Output.all(args.bundle, args.patches).apply(generate)
+    if isinstance(patches := args.patches, Sequence):  # The SDK would make an Output of each patch, which is slow.
+        return args.bundle.apply(lambda bundle: generate(bundle, patches))
+    return pulumi.Output.all(args.bundle, patches).apply(lambda values: generate(*values))

@@ -8,18 +8,13 @@ import pulumi
 
 from .images import BootImages
 from .machine_secrets import MachineSecrets
-from .nodes.guards import ErasureGuard
 from .runtime.sdk import run_blocking, stand_for
 from .update.machines import create_machines, move_nodes
 from .update.own_parts import check_own_parts
 from .update.shared import (
-    begin_update,
-    check_platform,
-    machine_configs,
-    machine_guards,
-    platform_args,
+    ClusterUpdate,
+    register_shared,
     update_for,
-    with_rotations,
 )
 
 
@@ -44,7 +39,7 @@ class Platform(pulumi.ComponentResource):
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         """Raise ``pulumi.RunError`` if the platform cannot make the requested change."""
-        self._cluster_update = update = update_for("Platform", opts)
+        update = update_for("Platform", opts)
         is_child = args.secrets in update.cluster._childResources
         if not (args.secrets is update.own_secrets if update.own_secrets else is_child):
             raise pulumi.RunError(
@@ -52,28 +47,15 @@ class Platform(pulumi.ComponentResource):
                 " ClusterArgs(secrets=...), or make it their parent"
             )
         check_own_parts(update.change.plan, args.secrets, args.images)
-        run_blocking(self._register(name, args, opts))
+        run_blocking(self._register(update, name, args, opts))
 
-    async def _register(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None) -> None:
-        update, images = self._cluster_update, args.images
-        cluster, change = update.cluster, update.change
-        secrets = with_rotations(change, args.secrets, update.loader.bring_up)
-        configs = machine_configs(change.plan, secrets)
-        targets = await begin_update(cluster, change, initial=args.secrets, secrets=secrets, configs=configs)
-        await images.wait_until_registered()  # on bare metal, and for an upgrade, no resource depends on a schematic
-
-        erasures = ErasureGuard(change.deployed.resources.entries, change.guarded_data)
-        guards = pulumi.ResourceOptions(
-            transformations=machine_guards(change, erasures), depends_on=list(change.plan.dependencies)
-        )
-        options = pulumi.ResourceOptions.merge(opts, guards)
-        platform = change.module.Platform(name, platform_args(change, images, update.network), options)
-        stand_for(self, platform)  # Each platform has a type token of its own.
-        self._shared = await check_platform(
-            change, targets, platform, provider=update.provider, images=images, erasures=erasures
-        )
-        moved = await move_nodes(change, self._shared)
-        self._machines = await create_machines(cluster, change, self._shared, moved)
+    async def _register(
+        self, update: ClusterUpdate, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None
+    ) -> None:
+        self._shared = await register_shared(update, name, args.secrets, args.images, opts)
+        stand_for(self, self._shared.platform)  # Each platform has a type token of its own.
+        moved = await move_nodes(update.change, self._shared)
+        self._machines = await create_machines(update.cluster, update.change, self._shared, moved)
         self.machines = {name: machine.resources for name, machine in self._machines.provisioned.items()}
 
     @cached_property

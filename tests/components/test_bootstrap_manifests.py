@@ -50,12 +50,12 @@ def test_new_cluster_gets_the_objects_after_the_bootstrap_and_before_its_last_ga
     ],
 )
 async def test_only_a_cluster_that_starts_empty_is_new(state, import_from, recovery, etcd_exists, expected):
-    args = SimpleNamespace(
-        topology=SimpleNamespace(secrets=SimpleNamespace(import_from=import_from)),
-        recovery=recovery,
-        rollout=SimpleNamespace(etcd_exists=AsyncMock(return_value=etcd_exists)),
+    children = SimpleNamespace(
+        _topology=SimpleNamespace(secrets=SimpleNamespace(import_from=import_from)),
+        _change=SimpleNamespace(recovery=recovery),
+        _rollout=SimpleNamespace(etcd_exists=AsyncMock(return_value=etcd_exists)),
+        _deployed=DeployedState(**state),
     )
-    children = SimpleNamespace(_args=args, _deployed=DeployedState(**state))
     result = BringUpSteps._is_new_cluster(children, pulumi.Output.from_input("id"))
     assert await pulumi.Output.from_input(result).future() is expected
 

@@ -153,8 +153,13 @@ async def test_only_the_first_update_of_an_empty_cluster_binds_the_group(changes
     ):
         monkeypatch.setattr(f"talos_stacks.{name}", AsyncMock(return_value=False))
     monkeypatch.setattr("talos_stacks.components.bring_up_steps.visible_manifests", Mock())
-    args = Mock(topology=load(small_cluster("bare-metal")), recovery=recovery, plan=Mock(bootstrap_objects={}))
-    bring_up = Mock(_args=args, _migration=None, _deployed=replace(DeployedState(is_from_pki=True), **changes))
+    bring_up = Mock(
+        _topology=load(small_cluster("bare-metal")),
+        _change=Mock(recovery=recovery),
+        _plan=Mock(bootstrap_objects={}),
+        _migration=None,
+        _deployed=replace(DeployedState(is_from_pki=True), **changes),
+    )
     await BringUpSteps._wait_until_usable(bring_up, Mock(), Mock())
     assert bind.called is is_bound
 

@@ -59,8 +59,8 @@ def update(memory, monkeypatch):
         shared = AsyncMock(credentials=pulumi.Output.from_input(memory.credentials))
         shared.obstacles.rejections = Mock()
         shared.update.finish.return_value = None
-        bring_up = Mock(kubeconfig=Mock(future=AsyncMock(side_effect=nodes)))
-        await finish_update(change, shared, AsyncMock(), bring_up).future()
+        kubeconfig = Mock(future=AsyncMock(side_effect=nodes))
+        await finish_update(change, shared, AsyncMock(), kubeconfig).future()
         return reports
 
     return run

@@ -229,7 +229,7 @@ async def test_failed_step_keeps_the_old_machines(monkeypatch):
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: False)
     monkeypatch.setattr(machines, "revert_removals", AsyncMock())
     change = SimpleNamespace(deployed=DeployedState(new_machines={"cp-1"}))
-    failed = AsyncMock(**{"kubeconfig.future.return_value": None})  # as with --continue-on-error
+    failed = AsyncMock(**{"future.return_value": None})  # as with --continue-on-error
     with pytest.raises(pulumi.RunError, match="the old machines were kept"):
         await machines.finish_update(change, AsyncMock(), AsyncMock(), failed)
 

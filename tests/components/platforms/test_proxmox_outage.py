@@ -239,14 +239,14 @@ def running(stack: Deployment) -> dict[str, bool]:
 
 def after_the_outage_is_found(monkeypatch: pytest.MonkeyPatch, event: Any) -> None:
     """Let something happen in an update once it has passed its checks."""
-    check_platform = program.check_platform
+    register_shared = program.register_shared
 
     async def delayed(*arguments: Any, **named: Any) -> Any:
-        shared = await check_platform(*arguments, **named)
+        shared = await register_shared(*arguments, **named)
         await event()
         return shared
 
-    monkeypatch.setattr(program, "check_platform", delayed)
+    monkeypatch.setattr(program, "register_shared", delayed)
 
 
 @pytest.mark.parametrize("is_fenced", [False, True])

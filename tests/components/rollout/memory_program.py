@@ -40,10 +40,10 @@ async def run_program(rollout, topology, state, credentials, take_steps, delete=
     change = SimpleNamespace(plan=SimpleNamespace(topology=topology), deployed=state, dropped_machines=())
     obstacles = SimpleNamespace(to_deletion=AsyncMock(), rejections=Mock())
     shared = SimpleNamespace(credentials=pulumi.Output.from_input(credentials), update=update, obstacles=obstacles)
-    bring_up = SimpleNamespace(kubeconfig=SimpleNamespace(future=fetch_kubeconfig))
+    kubeconfig = SimpleNamespace(future=fetch_kubeconfig)
     # An Output would copy an error into tasks that only Pulumi's runtime retrieves.
     with patch.object(pulumi.Output, "from_input", lambda coroutine: coroutine):
-        end = finish_update(change, shared, rollout, bring_up)
+        end = finish_update(change, shared, rollout, kubeconfig)
     last_actions = []
     with patch.object(unfinished_update, "after_last_step", last_actions.append):
         await end
