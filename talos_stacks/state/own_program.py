@@ -32,7 +32,7 @@ def destroyed_machines(state: StateIndex) -> dict[str, StateResource]:
 
 
 TOPOLOGY = "topology"
-"""The secret output of ``MachineSecrets`` with that topology, as JSON in the form of the stack file's ``cluster``.
+"""The secret output of ``MachineSecrets`` with the program's topology, as JSON like the stack file's ``cluster``.
 
 An update stores it before it changes a node, so it says what is wanted, as a stack file does. It has the value of each
 Output, and its shared settings are merged.
@@ -40,7 +40,7 @@ Output, and its shared settings are merged.
 
 
 def has_stored_topology(state: StateIndex) -> bool:
-    """Return whether a state has such a topology. Its secrets may be encrypted."""
+    """Return whether a state has the topology of a program. Its secrets may be encrypted."""
     secrets = state.only(tokens.MACHINE_SECRETS)
     return secrets is not None and bool(secrets.outputs.get(TOPOLOGY))
 

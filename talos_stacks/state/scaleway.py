@@ -1,8 +1,4 @@
-"""What the state says about Scaleway's Instances, their volumes and the gateway.
-
-A Scaleway node gets a new volume for /var with each new Instance. Its Pulumi name ends with a generation, as in
-``worker-ephemeral@2``, and the state has both volumes until the replacement has finished.
-"""
+"""What the state says about Scaleway's Instances, their volumes and the gateway."""
 
 from talos_stacks.core import tokens
 from talos_stacks.state import StateIndex, urn_name
@@ -34,7 +30,11 @@ _SEPARATOR = "@"
 
 
 def volume_generations(state: StateIndex) -> dict[str, list[StateResource]]:
-    """Return the volumes by their names on the platform, oldest first."""
+    """Return the volumes by their names on the platform, oldest first.
+
+    A Scaleway node gets a new volume for /var with each new Instance. Its Pulumi name ends with a generation, as in
+    ``worker-ephemeral@2``, and the state has both volumes until the replacement has finished.
+    """
     generations: dict[str, list[StateResource]] = {}
     for volume in sorted(state.recorded("Volume").values(), key=_generation):
         generations.setdefault(platform_name(volume), []).append(volume)

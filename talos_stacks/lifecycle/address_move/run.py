@@ -1,8 +1,5 @@
 """Move one node: drain it, try the new address, reboot it into its new config, and verify that the cluster follows.
 
-Talos updates the peer URL only while the node's own member is healthy (controllers/etcd/advertised_peer.go). A member
-that has missed 5,000 writes is healthy only after a snapshot, which the leader sends to the peer URL.
-
 Talos renews its certificates by itself. But etcd binds its addresses only when it starts, and pods on the host network
 keep the node's old IP, so the node must reboot. The other etcd members learn its new address before that.
 """
@@ -100,7 +97,11 @@ _CLOCK_TOLERANCE = timedelta(minutes=10)
 
 
 class PeerUrl:
-    """The peer URL of a moving control plane, according to the other members."""
+    """The peer URL of a moving control plane, according to the other members.
+
+    Talos updates the peer URL only while the node's own member is healthy (controllers/etcd/advertised_peer.go). A
+    member that has missed 5,000 writes is healthy only after a snapshot, which the leader sends to the peer URL.
+    """
 
     def __init__(
         self, move: Move, config: str, peers: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions

@@ -2,5 +2,4 @@
 
 - ``conditions`` defines health checks, ``polling`` waits for them, and ``cluster`` combines them into health gates.
 - ``etcd`` queries the members. ``members`` and ``quorum`` decide whether a control plane may reboot or leave.
-- ``workload`` runs the health checks of the stack file on Kubernetes objects.
 """

@@ -1,8 +1,4 @@
-"""Health conditions of a node. A check returns None if its condition holds, and otherwise an Unmet.
-
-An API server adds itself to the Service ``kubernetes`` once its /readyz passes, and removes itself when it stops.
-Source: pkg/controlplane/controller/kubernetesservice in Kubernetes.
-"""
+"""Health conditions of a node. A check returns None if its condition holds, and otherwise an Unmet."""
 
 import asyncio
 import contextlib
@@ -34,6 +30,9 @@ async def is_missing_from_service(client_pool: ClientPool, machine: Addressable)
     """Return whether the Service has none of the node's addresses. Raises TalosError and KubernetesError.
 
     No API server can add itself during an etcd alarm, so none counts as missing then.
+
+    An API server adds itself to the Service ``kubernetes`` once its /readyz passes, and removes itself when it stops.
+    Source: pkg/controlplane/controller/kubernetesservice in Kubernetes.
     """
     from talos_stacks.clients.kubernetes.client import Client, KubernetesError  # not needed in a preview
 

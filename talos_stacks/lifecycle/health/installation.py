@@ -1,7 +1,5 @@
 """Observe a node's first installation, name the ways in which it fails, and let the user confirm a new one.
 
-A machine in maintenance mode has a self-signed certificate, so anyone on the network path can pose as one.
-
 With machine.install, a failed installer reboots the machine. It returns to maintenance mode, or halts if the disk was
 already partitioned. With an UnattendedInstallConfig, Talos keeps the config and retries forever.
 """
@@ -24,7 +22,10 @@ UNVERIFIED = "claims to be in maintenance mode, but may be an impostor at the ad
 
 
 def may_reconfigure(name: str) -> bool:
-    """Return whether the user has confirmed that this node is in maintenance mode."""
+    """Return whether the user has confirmed that this node is in maintenance mode.
+
+    A machine in maintenance mode has a self-signed certificate, so anyone on the network path can pose as one.
+    """
     return name in os.environ.get(RECONFIGURE, "").replace(",", " ").split()
 
 

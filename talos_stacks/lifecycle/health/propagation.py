@@ -3,7 +3,7 @@
 ApplyConfiguration returns once the configuration is stored. Controllers then derive resources from it and restart
 services, so for a while the old processes still run and report that they are healthy.
 
-Such a controller keeps its last good output, so the old processes run on and the node looks healthy. After the next
+A controller that fails keeps its last good output, so the old processes run on and the node looks healthy. After the next
 reboot it has no output at all. The only evidence is Talos's log, because an output that stays the same can be right.
 """
 

@@ -2,15 +2,6 @@
 
 Talos stamps each pod with the versions of what it was rendered from. The kubelet replaces a pod when one changes.
 Which files and secrets go into which pod differs between releases, so those checks only wait for a limited time.
-
-They have no version annotations, and a worker's Talos API reports no readiness. So the proof is weaker than for the
-control plane: each container runs, and it started after the change. Pods that the last apply left alone are
-not checked.
-
-The kubelet polls Talos for static pods every 20 s, so after an apply the old pods stay ready for a while. A pod is
-current when its mirror pod has the versions that Talos wants and is ready, and the container that the mirror pod names
-runs on the machine. The last check is needed because versions start again at 1 with every boot, and a mirror pod
-outlives its container.
 """
 
 from collections.abc import Mapping, Sequence
@@ -133,7 +124,12 @@ _LOG_LINKS = "/var/log/containers"
 
 
 async def user_pods_unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-    """Return the first changed pod whose new instance does not run. Raises TalosError."""
+    """Return the first changed pod whose new instance does not run. Raises TalosError.
+
+    The user's pods have no version annotations, and a worker's Talos API reports no readiness. So the proof is weaker
+    than for the control plane: each container runs, and it started after the change. Pods that the last apply left
+    alone are not checked.
+    """
     client = await client_pool.client(machine)
     changed = await _changed_by_last_apply(client)
     containers = await client.containers() if changed else ()
@@ -188,7 +184,13 @@ Json = Mapping[str, Any]
 
 
 async def unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-    """Return the first static pod that is not current and ready. Raises TalosError."""
+    """Return the first static pod that is not current and ready. Raises TalosError.
+
+    The kubelet polls Talos for static pods every 20 s, so after an apply the old pods stay ready for a while. A pod is
+    current when its mirror pod has the versions that Talos wants and is ready, and the container that the mirror pod
+    names runs on the machine. The last check is needed because versions start again at 1 with every boot, and a mirror
+    pod outlives its container.
+    """
     client = await client_pool.client(machine)
     pods = await desired_pods(client)
     if isinstance(pods, Unmet):

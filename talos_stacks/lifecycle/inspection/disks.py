@@ -1,9 +1,6 @@
 """Predict on which disks Talos would install itself and provision its volumes, and which volumes it would grow.
 
 Source: Talos v1.13.9, locate.go, disk.go and format.go in block/internal/volumes, and imager/quirks/partitions.go.
-
-Source: Talos v1.14, controllers/block/internal/volumes/grow.go. Talos grows a partition only when it first locates it
-in a boot, and only into the free space right behind it. It opens an encrypted volume and grows the file system next.
 """
 
 import math
@@ -210,7 +207,12 @@ class VolumeRoom:
 def find_room(
     volume: VolumeSettings, status: hardware.VolumeStatus, contents: Collection[hardware.Content]
 ) -> VolumeRoom | None:
-    """Return the room of a volume, or None unless it is a ready partition."""
+    """Return the room of a volume, or None unless it is a ready partition.
+
+    Source: Talos v1.14, controllers/block/internal/volumes/grow.go. Talos grows a partition only when it first locates
+    it in a boot, and only into the free space right behind it. It opens an encrypted volume and grows the file system
+    next.
+    """
     disk = next((content for content in contents if content.dev_path == status.parent_location), None)
     if disk is None or status.phase != status.READY or not status.size:
         return None

@@ -1,7 +1,4 @@
-"""Check that a machine config fits a machine's hardware and erases no data, before the config is applied.
-
-Talos binds such a key to PCR 7, which measures the Secure Boot state. If that state changes, the key unlocks nothing.
-"""
+"""Check that a machine config fits a machine's hardware and erases no data, before the config is applied."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -69,7 +66,11 @@ SECURE_BOOT_OFF = Fault("secureBoot", "Talos reports that Secure Boot is off", f
 
 
 def sealed_volumes(topology: Topology, node: Node, config: Configuration) -> list[str]:
-    """Return the volumes whose TPM key depends on the Secure Boot that the node's image is meant for."""
+    """Return the volumes whose TPM key depends on the Secure Boot that the node's image is meant for.
+
+    Talos binds such a key to PCR 7, which measures the Secure Boot state. If that state changes, the key unlocks
+    nothing.
+    """
     if not topology.image_of(node).secure_boot:
         return []
     return [volume.id for volume in volume_settings(config) if volume.is_sealed_to_secure_boot]

@@ -1,7 +1,4 @@
-"""Take a kubeadm machine out of service: mark its Node, release its OpenStack ports, and power it off.
-
-Pulumi stores nothing about a removal that did not finish, and OpenStack forgets the settings of a deleted pool member.
-"""
+"""Take a kubeadm machine out of service: mark its Node, release its OpenStack ports, and power it off."""
 
 import asyncio
 import json
@@ -34,7 +31,11 @@ def has_unfinished_removal(node: Node) -> bool:
 
 
 def removal_annotation(node: Node, members: Iterable[PoolMember]) -> dict[str, str]:
-    """Return the annotation with these pool members, and with those that an earlier attempt has deleted."""
+    """Return the annotation with these pool members, and with those that an earlier attempt has deleted.
+
+    Pulumi stores nothing about a removal that did not finish, and OpenStack forgets the settings of a deleted pool
+    member.
+    """
     by_port = {member["protocol_port"]: _settings(member) for member in (*recorded_members(node), *members)}
     return {REMOVAL: json.dumps({"members": list(by_port.values())}, sort_keys=True)}
 

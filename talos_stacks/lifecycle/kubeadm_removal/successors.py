@@ -1,8 +1,4 @@
-"""Make sure that the Talos nodes can take over a kubeadm machine's labels, pods and API server.
-
-A kubelet may not give its own Node a label such as a role. At a reused address, the old Node is also gone before the
-new one exists, and the update may be interrupted in between. So a ConfigMap keeps the labels of each successor.
-"""
+"""Make sure that the Talos nodes can take over a kubeadm machine's labels, pods and API server."""
 
 import json
 from collections.abc import Collection, Sequence
@@ -40,6 +36,9 @@ async def save_labels(api: Client, old: Node, successor: str, configured: Collec
     """Store the labels that the successor inherits. Raises KubernetesError.
 
     ``configured`` are the labels in its machine config. Talos would not overwrite a value that is there first.
+
+    A kubelet may not give its own Node a label such as a role. At a reused address, the old Node is also gone before
+    the new one exists, and the update may be interrupted in between. So a ConfigMap keeps the labels of each successor.
     """
     excluded = {*configured, *old.annotations.get(_DISCOVERED, "").split(","), *await _csi_labels(api, old)}
     prefixes = (*_MACHINE_PREFIXES, *_CLOUD_PREFIXES) if old.provider_id else _MACHINE_PREFIXES

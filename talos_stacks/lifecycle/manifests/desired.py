@@ -1,8 +1,4 @@
-"""Read the desired manifests from the control planes, without those that belong to the bootstrap only.
-
-An inventory still has their objects if they were deployed as ordinary manifests. It gets them again from a restored
-etcd snapshot, or from a control plane that runs an older config.
-"""
+"""Read the desired manifests from the control planes, without those that belong to the bootstrap only."""
 
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
@@ -113,7 +109,11 @@ _INVENTORIES = (ownership.TALOS_INVENTORY, ownership.SECRETS_INVENTORY)
 
 @dataclass(frozen=True)
 class Released:
-    """The listed manifests without those of the bootstrap, and the objects of the latter, which are never pruned."""
+    """The listed manifests without those of the bootstrap, and the objects of the latter, which are never pruned.
+
+    An inventory still has these objects if they were deployed as ordinary manifests. It gets them again from a restored
+    etcd snapshot, or from a control plane that runs an older config.
+    """
 
     others: Mapping[str, Sequence[Object]]
     references: Set[Reference]

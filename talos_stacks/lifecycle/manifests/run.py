@@ -1,8 +1,4 @@
-"""Sync the manifests and the stack's Secrets, and wait for their workloads. Every retry starts from the live state.
-
-They have an inventory of their own, because `talosctl upgrade-k8s` deletes what is in Talos's inventory and in no
-manifest. It stops at an object that is annotated with another inventory (go-kubernetes, ssa/apply.go).
-"""
+"""Sync the manifests and the stack's Secrets, and wait for their workloads. Every retry starts from the live state."""
 
 import json
 from collections import defaultdict
@@ -306,7 +302,11 @@ _NO_NAMESPACE = "is not written, because its namespace does not exist yet"
 
 
 async def write_secrets(secrets: Secrets, credentials: Credentials, report: Report) -> dict[str, str]:
-    """Create and update the Secrets, and return those that are left for the next update. Raises OperationError."""
+    """Create and update the Secrets, and return those that are left for the next update. Raises OperationError.
+
+    They have an inventory of their own, because `talosctl upgrade-k8s` deletes what is in Talos's inventory and in no
+    manifest. It stops at an object that is annotated with another inventory (go-kubernetes, ssa/apply.go).
+    """
     outcome = Outcome()
     postponed: list[Reference] = []
     removed: dict[Reference, Takeover] = {}

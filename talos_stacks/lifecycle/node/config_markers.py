@@ -3,8 +3,6 @@
 Talos does not report a trial, so the tried config says so in a comment, which Talos keeps. During a trial, any other
 apply is unsafe, even a dry run: it stops the timer. A second trial would revert to the first one's config.
 Source: ApplyConfiguration in v1alpha1_server.go and RollbackToConfigAfter in v1alpha1_runtime.go, Talos 1.10 to 1.14.
-
-The state does not have that config yet, so a comment in it, which Talos keeps, tells the next update whose it is.
 """
 
 import contextlib
@@ -80,6 +78,7 @@ async def settled_configs(client: Client) -> Mapping[str, str] | Unmet:
 
 
 MARK = "# talos-stacks: applied ahead of the state\n"
+"""Starts a config that the state does not have yet. Talos keeps it, so it tells the next update whose config it is."""
 
 
 async def running_early_config(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> str:

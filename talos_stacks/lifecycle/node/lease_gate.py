@@ -1,8 +1,4 @@
-"""The gate that a changed node passes only if its kubelet still renews its Lease. No two clocks are compared.
-
-Its Node has an annotation from before the change until it has passed its health gate. Pulumi records a change even if
-that gate fails, so only the annotation tells the next run that the change has broken the node, and must not reach more.
-"""
+"""The gate that a changed node passes only if its kubelet still renews its Lease. No two clocks are compared."""
 
 import asyncio
 import contextlib
@@ -160,7 +156,12 @@ _WAY_OUT = f"revert that node's last change and run `up` again; if the change is
 
 
 class LeaseGate:
-    """The Lease checks of one operation. Call `record` before a node's change, then `wait`, and `confirm` last."""
+    """The Lease checks of one operation. Call `record` before a node's change, then `wait`, and `confirm` last.
+
+    A node's Node has an annotation from before the change until the node has passed its health gate. Pulumi records a
+    change even if that gate fails, so only the annotation tells the next run that the change has broken the node, and
+    must not reach more.
+    """
 
     def __init__(
         self, control_planes: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions

@@ -1,8 +1,4 @@
-"""The health queries behind the rollout's gates, and the rule that unhealthy nodes change first.
-
-The change may be what repairs the node, and a healthy node would wait for it in vain. A control plane that has not
-joined counts as unhealthy, because each additional vote makes the next step safer.
-"""
+"""The health queries behind the rollout's gates, and the rule that unhealthy nodes change first."""
 
 import asyncio
 import contextlib
@@ -295,7 +291,11 @@ HEAD_START = 15
 
 
 class HealthSurvey:
-    """Caches which nodes are unhealthy. It probes the nodes of a role when that role is first needed."""
+    """Caches which nodes are unhealthy. It probes the nodes of a role when that role is first needed.
+
+    Unhealthy nodes change first. The change may be what repairs the node, and a healthy node would wait for it in vain.
+    A control plane that has not joined counts as unhealthy, because each additional vote makes the next step safer.
+    """
 
     def __init__(self, probe: HealthProbe, nodes: Iterable[Node]) -> None:
         self._probe = probe

@@ -24,7 +24,7 @@ from talos_stacks.state.differences import ClusterDifference, ConfigChange, Node
 
 
 def describe_choices(name: str) -> str:
-    """Name the ways to go on."""
+    """Name the ways to continue an update although a node is dead."""
     return (
         f"repair the node, leave it out with `hold: true`, run `talos-stacks replace {name}`, or set `retire: true`"
         "; the last two give up the node's local data (docs/how-to/nodes.md#hold-a-node)"

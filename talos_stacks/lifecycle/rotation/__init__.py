@@ -1,12 +1,12 @@
 """Rotate the Talos CA, the Kubernetes CA and the bootstrap token of a running cluster.
 
-The new secrets are generated and stored first (``generate``). Each CA is then rotated in three steps, and every node
-completes a step before the next one starts (``ca``, ``steps``):
+The new secrets are generated and stored first (``steps``). Each CA is then rotated in three steps, and every node
+completes a step before the next one starts (``ca``):
 
 1. Trust the new CA in addition to the old one.
 2. Issue certificates from the new CA, and keep trusting the old one. For Kubernetes, restart the pods
    (``pod_restart``).
 3. Drop the old CA.
 
-The bootstrap token comes last: create its Secret, update every machine config, and delete the old Secrets (``token``).
+The bootstrap token comes last: create its Secret, update every machine config, and delete the old Secrets.
 """

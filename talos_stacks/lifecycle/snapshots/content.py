@@ -1,7 +1,4 @@
-"""Read from a snapshot's content whether it is complete, and which cluster it was taken from.
-
-The CAs tell clusters with different machine secrets apart. A copied stack shares those, so a member must match too.
-"""
+"""Read from a snapshot's content whether it is complete, and which cluster it was taken from."""
 
 import base64
 import binascii
@@ -172,7 +169,10 @@ class CaScanner:
 
 
 def differences(snapshot: ClusterIdentity, cluster: ClusterIdentity) -> Iterator[str]:
-    """Yield each reason to doubt that the snapshot is the cluster's, with both values."""
+    """Yield each reason to doubt that the snapshot is the cluster's, with both values.
+
+    The CAs tell clusters with different machine secrets apart. A copied stack shares those, so a member must match too.
+    """
     if has_other_cas(snapshot.cas, cluster.cas):
         yield (
             f"the snapshot's Kubernetes CAs are {format_cas(snapshot.cas)}, but the cluster's are"

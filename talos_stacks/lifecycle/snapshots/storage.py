@@ -47,7 +47,7 @@ class UnreachableError(NoHealthyVoterError):
 
 PLAIN = ".db.age"
 AUTOMATIC = ".auto.db.age"
-"""The suffix of the snapshots that ``retention`` may delete."""
+"""The suffix of the snapshots that ``precaution`` may delete."""
 _TIME = "%Y%m%dT%H%M%SZ"
 
 

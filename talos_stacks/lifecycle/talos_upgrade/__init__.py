@@ -8,6 +8,6 @@
 6. Fail if Talos has rolled back. Uncordon the Node and remove the annotation either way.
 
 Steps 4 and 5 are a single legacy call before Talos 1.13, for a staged upgrade, and with extra kernel arguments.
-``observe`` reads the node's state, ``steps`` picks the next step from it, and ``run`` carries that out.
+``steps`` picks the next step from the node's state. ``run`` observes that state, and carries the step out.
 A node that step 5 has left unready gets no second installation. ``rollback`` boots its previous one.
 """

@@ -1,8 +1,5 @@
 """Bring the state up to date with what an unfinished update, or anything else, has done to the nodes (ADR 69).
 
-An update installs Talos only on a ready node. So the other boot entry of a node that runs what an update has installed
-last is one that has worked. Talos does not report what that entry holds, so no other node is ever rolled back.
-
 The result exists only in memory. The change rules, the plan and ``status`` compare the files with it as with any state,
 so undoing that update is an ordinary change.
 """
@@ -64,7 +61,12 @@ async def with_rollbacks(
     found: Mapping[str, tuple[Location, Marker | None]],
     credentials: Credentials,
 ) -> DeployedState:
-    """Return the state with the nodes to roll back. ``found`` has the marker of each node, if it could be read."""
+    """Return the state with the nodes to roll back. ``found`` has the marker of each node, if it could be read.
+
+    An update installs Talos only on a ready node. So the other boot entry of a node that runs what an update has
+    installed last is one that has worked. Talos does not report what that entry holds, so no other node is ever rolled
+    back.
+    """
     pending, state = PendingChanges(topology, caught_up), caught_up
 
     async def find_previous(name: str) -> InstalledTalos | None:

@@ -2,5 +2,5 @@
 
 ``spec`` describes the checks, and ``probe`` polls them. ``presets`` has the built-in ones, and detects
 their systems. ``baseline`` and ``shortfalls`` compare the ready pods of any controller before and after a node's
-change, and ``rolling_update`` excuses those that its own update has taken down.
+change, and excuse those that its own update has taken down. ``recovery_gate`` waits for the others.
 """

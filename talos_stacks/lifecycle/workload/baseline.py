@@ -1,8 +1,4 @@
-"""Note the controllers that have a ready pod on a Node, before that Node changes, and count their ready pods.
-
-A status shows no progress: only a Deployment has a condition for it, which stays true for ten minutes after the last
-step. So the pods have to show it. The limits are those of pkg/controller/{deployment,statefulset,daemon} in 1.34.3.
-"""
+"""Note the controllers that have a ready pod on a Node, before that Node changes, and count their ready pods."""
 
 import asyncio
 import math
@@ -126,7 +122,12 @@ class RollingUpdate:
 async def read_update(
     controllers: Controllers, controller: Controller, doubt: Doubt | None = None
 ) -> RollingUpdate | None:
-    """Return a controller's rolling update, if that can account for its missing pods. Raises KubernetesError."""
+    """Return a controller's rolling update, if that can account for its missing pods. Raises KubernetesError.
+
+    A status shows no progress: only a Deployment has a condition for it, which stays true for ten minutes after the
+    last step. So the pods have to show it. The limits are those of pkg/controller/{deployment,statefulset,daemon} in
+    1.34.3.
+    """
     if controller.strategy.get("type") != "RollingUpdate" or controller.reported_updated >= controller.reported_pods:
         return None
     pods = [pod async for pod in controllers.pods(controller.reference, controller.selector) if not is_finished(pod)]

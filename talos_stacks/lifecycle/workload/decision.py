@@ -2,9 +2,6 @@
 
 While a workload is missing pods, a node changes only if that may be the repair. tests/decision enumerates the
 states that these rules can reach.
-
-A repetition gives the change to nodes that did not have it. A revert or a correction returns to the nodes that did,
-with the same kind of step. A record therefore lets exactly those steps pass while its workloads are missing.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -143,7 +140,11 @@ def _is_on_way_to_repair(change: Change, node: Candidate, item: Missing, control
 
 
 class History:
-    """The steps of this operation, and those of the earlier ones whose records it has read."""
+    """The steps of this operation, and those of the earlier ones whose records it has read.
+
+    A repetition gives the change to nodes that did not have it. A revert or a correction returns to the nodes that did,
+    with the same kind of step. A record therefore lets exactly those steps pass while its workloads are missing.
+    """
 
     def __init__(self) -> None:
         self._begun: dict[str, frozenset[TakenStep]] = {}

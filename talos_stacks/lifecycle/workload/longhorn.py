@@ -1,13 +1,4 @@
-"""What erasing a node does to Longhorn: the volumes that it would destroy, and the disks to add again.
-
-Longhorn's own guard trusts a stopped replica after its disk was erased (``ListVolumePDBProtectedHealthyReplicasRO``
-in longhorn-manager 5ddaa369f). Such a disk is not ready, or has a new UUID (``findNotReadyAndReadyDiskMaps``).
-
-Longhorn keeps a disk unready while its UUID differs from the one in the Node's status, and forgets that UUID only when
-the disk leaves the spec. A missing mount looks the same, so only a person can decide to add the disk again.
-Source: longhorn-manager v1.12.1, findNotReadyAndReadyDiskMaps and alignDiskSpecAndStatus in
-controller/node_controller.go, and Update in webhook/resources/node/validator.go.
-"""
+"""What erasing a node does to Longhorn: the volumes that it would destroy, and the disks to add again."""
 
 import json
 import shlex
@@ -28,6 +19,9 @@ async def find_last_replicas(client: Client, erased: Collection[str], kept: Coll
     """Name the volumes with data on these Nodes and no healthy replica on another. Raises KubernetesError.
 
     The erasure does not touch the replicas below the mount points in ``kept``.
+
+    Longhorn's own guard trusts a stopped replica after its disk was erased (``ListVolumePDBProtectedHealthyReplicasRO``
+    in longhorn-manager 5ddaa369f). Such a disk is not ready, or has a new UUID (``findNotReadyAndReadyDiskMaps``).
     """
     replicas = await list_longhorn_objects(client, "replicas")
     if not any(field_of(replica, "spec.nodeID") in erased for replica in replicas):
@@ -91,7 +85,13 @@ _DUPLICATE = "same file system ID"
 
 @dataclass(frozen=True)
 class ErasedDisk:
-    """An entry of a Longhorn Node's ``spec.disks`` whose file system has changed."""
+    """An entry of a Longhorn Node's ``spec.disks`` whose file system has changed.
+
+    Longhorn keeps a disk unready while its UUID differs from the one in the Node's status, and forgets that UUID only
+    when the disk leaves the spec. A missing mount looks the same, so only a person can decide to add the disk again.
+    Source: longhorn-manager v1.12.1, findNotReadyAndReadyDiskMaps and alignDiskSpecAndStatus in
+    controller/node_controller.go, and Update in webhook/resources/node/validator.go.
+    """
 
     namespace: str
     node: str

@@ -2,9 +2,6 @@
 
 A pod's status is only as new as its kubelet's last report. After a reboot, or once the container runtime is broken, it
 can still say Ready. So a pod on the changed node counts only if its Node is ready and Talos lists its containers.
-
-A rollout can collect thousands of workloads, so it does not read them one by one. It lists each built-in kind, and the
-pods of each DaemonSet and each operator. Only the workloads for which those lists show too few pods get a closer look.
 """
 
 import contextlib
@@ -259,7 +256,12 @@ class ShortfallSearch:
 
 
 class ReadyPods:
-    """How many ready pods some workloads have now."""
+    """How many ready pods some workloads have now.
+
+    A rollout can collect thousands of workloads, so it does not read them one by one. It lists each built-in kind, and
+    the pods of each DaemonSet and each operator. Only the workloads for which those lists show too few pods get a
+    closer look.
+    """
 
     def __init__(self) -> None:
         self._counts: Counter[Reference] = Counter()
