@@ -15,8 +15,9 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.health import etcd
-from talos_stacks.lifecycle.health.conditions import ETCD, Condition, Unmet
+from talos_stacks.lifecycle.health.conditions import ETCD, Condition
 from talos_stacks.lifecycle.health.polling import WaitOptions, combine_errors, poll_until, wait
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.snapshots.content import fingerprints, format_cas, has_other_cas
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.revision import revisions_after, revisions_after_any_restore, with_new_revision

@@ -41,8 +41,8 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     BootstrapResponse,
 )
 from talos_stacks.core.concurrency import Once
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import Backoff, WaitOptions, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name

@@ -20,8 +20,9 @@ from talos_stacks.core.trees import is_within
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.address_move.spec import pending_moves
-from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS
 from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_markers import settled_configs
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources

@@ -10,9 +10,10 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.machine_config import images
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.health.cluster import wait_to_join
-from talos_stacks.lifecycle.health.conditions import Condition, Unmet
+from talos_stacks.lifecycle.health.conditions import Condition
 from talos_stacks.lifecycle.health.manifest_status import unapplied_manifests, unloaded_manifests
 from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, wait
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_markers import wait_for_configs
 from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler

@@ -11,9 +11,10 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.concurrency import Once
-from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet, in_maintenance
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, in_maintenance
 from talos_stacks.lifecycle.health.installation import may_reconfigure
 from talos_stacks.lifecycle.health.polling import label, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_markers import settled_configs
 from talos_stacks.lifecycle.node.direct_route import (
     check_route_to_new_machines,

@@ -11,8 +11,8 @@ from talos_stacks.core.concurrency import Once
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.cluster import wait_to_join
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import poll_until, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.health.vip import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node

@@ -13,10 +13,9 @@ from typing import TypeVar
 
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
 from talos_stacks.clients.redfish import LoginError, RedfishError, RedfishSystem
-from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
+from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError, WipeMode
 from talos_stacks.clients.talos.errors import WrongMachineError, ignore_lost_connection
 from talos_stacks.clients.talos.hardware import read_system_disk
-from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
@@ -31,7 +30,6 @@ from talos_stacks.platforms.bare_metal.servers import (
     Answer,
     BootIso,
     BootStep,
-    SilentServer,
     is_power_cycle_confirmed,
     next_step,
 )
@@ -85,7 +83,7 @@ class ServerControl:
             if answer is not Answer.NOTHING or not may_boot:
                 return None
             server = await in_thread(self._redfish.read)
-            step = next_step(SilentServer(server.is_off, await self._has_iso(), self._is_confirmed))
+            step = next_step(is_off=server.is_off, has_iso=await self._has_iso(), is_confirmed=self._is_confirmed)
             if step is BootStep.REJECT:
                 raise OperationError(
                     f"its server is powered on, but is not in maintenance mode at this address, so it was left alone;"

@@ -5,7 +5,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, suppress
 from functools import partial
-from typing import ClassVar, Self
+from typing import ClassVar
 
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.tls import demands_certificate
@@ -44,7 +44,9 @@ class Gateway(ABC):
     closed_message: ClassVar[str]
     """Says that the leftover ports of ``{stack}`` were closed."""
 
-    def __init__(self, topology: Topology, read_state: StateSource) -> None:
+    def __init__(self, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> None:
+        """``state`` has the server that may be trusted with the credential ``secret``. Raises UntrustedError."""
+        self._secret = secret
         self._state_source = read_state
         self.unchecked: list[PortForward] = []
         """The forwards that the last ``close`` has left open without knowing what answers behind them."""
@@ -58,11 +60,6 @@ class Gateway(ABC):
     @abstractmethod
     def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
         """Return whether a command that acts in these ``modes`` must open or close the stack's forwards."""
-
-    @classmethod
-    @abstractmethod
-    def of(cls, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> Self:
-        """Return the gateway of a stack. Raises UntrustedError."""
 
     @classmethod
     @abstractmethod

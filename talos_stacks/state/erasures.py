@@ -1,4 +1,4 @@
-"""Identify and word what an update erases, alike for the command that asks and for the code that enforces it."""
+"""Identify and describe what an update erases, alike for the command that asks and for the code that enforces it."""
 
 import hashlib
 import os

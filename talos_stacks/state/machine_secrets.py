@@ -107,8 +107,7 @@ def _valid_credentials(stored: Credentials, bundle: Bundle) -> Credentials:
 
 
 def _new_credentials(bundle: Bundle) -> Credentials:
-    pair = issue_identity(bundle.os, "os:admin", timedelta(hours=1)).pair
-    return Credentials(bundle.os.crt.encode(), pair.crt.encode(), pair.key.encode())
+    return _credentials([bundle.os], issue_identity(bundle.os, "os:admin", _LIFETIME).pair)
 
 
 def _decode_credentials(client_config: Any) -> Credentials:

@@ -68,7 +68,7 @@ class PortForwards:
         if purpose not in (Purpose.UPDATE, Purpose.PREVIEW):
             topology = with_deployed_api(topology, state)
         with _translate_untrusted():
-            self.gateway = _GATEWAYS[topology.platform.kind].of(topology, secret, state, partial(_read_state, stack))
+            self.gateway = _GATEWAYS[topology.platform.kind](topology, secret, state, partial(_read_state, stack))
         self._stack = stack
         self._topology = topology
         self._purpose = purpose

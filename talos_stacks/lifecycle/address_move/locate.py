@@ -9,8 +9,9 @@ from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
-from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
+from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef

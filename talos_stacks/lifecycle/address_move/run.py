@@ -31,11 +31,12 @@ from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.locate import Location
 from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
-from talos_stacks.lifecycle.health.conditions import Condition, Unmet, healthy_node
+from talos_stacks.lifecycle.health.conditions import Condition, healthy_node
 from talos_stacks.lifecycle.health.etcd_alarms import active_alarms
 from talos_stacks.lifecycle.health.identity import require_own_member
 from talos_stacks.lifecycle.health.lease import renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, wait, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node import config_trial
 from talos_stacks.lifecycle.node.config_markers import trial_end
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial

@@ -4,9 +4,7 @@ from datetime import UTC, datetime
 
 from cryptography import x509
 
-from talos_stacks.clients.talos import https
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import TalosError
+from talos_stacks.clients.talos import Client, TalosError, https
 from talos_stacks.clients.talos.models import Service
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
@@ -34,15 +32,12 @@ def describe_times(machine: datetime | None) -> str:
 async def node_time(client: Client) -> datetime | None:
     """Return the node's time, computed from its boot time and uptime; None if these cannot be read."""
     try:
-        booted, uptime = await _boot_time(client), await client.read("/proc/uptime")
+        statistics = (await client.read("/proc/stat")).split()
+        booted = int(statistics[statistics.index(b"btime") + 1])
+        uptime = await client.read("/proc/uptime")
         return datetime.fromtimestamp(booted + float(uptime.split()[0]), UTC)
     except (TalosError, ValueError, IndexError, OverflowError, OSError):
         return None
-
-
-async def _boot_time(client: Client) -> int:
-    fields = (await client.read("/proc/stat")).split()
-    return int(fields[fields.index(b"btime") + 1])
 
 
 async def certificate_validity_problem(client_pool: ClientPool, machine: Addressable) -> str | None:

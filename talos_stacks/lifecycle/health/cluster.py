@@ -8,10 +8,7 @@ from datetime import datetime
 
 from cryptography import x509
 
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import Code, TalosError
+from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.models import MachineStatus, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.lifecycle.health import etcd
@@ -23,7 +20,6 @@ from talos_stacks.lifecycle.health.conditions import (
     TIME,
     WORKER,
     Condition,
-    Unmet,
     control_plane,
     control_plane_checks,
     first_unmet,
@@ -34,6 +30,7 @@ from talos_stacks.lifecycle.health.members import EtcdCluster, MemberState, Reas
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, WaitOptions, all_of, poll_until, wait
 from talos_stacks.lifecycle.health.pull_retry import retrying_pulls
 from talos_stacks.lifecycle.health.pulling import FailedPull, failed_pulls
+from talos_stacks.lifecycle.health.unmet import Unmet
 
 
 async def wait_for_healthy_cluster(
@@ -84,7 +81,7 @@ async def wait_to_join(
     A joining member raises the quorum before it can vote, and etcd accepts only one learner at a time.
     """
 
-    async def probe(client_pool: ClientPool) -> Unmet | None:
+    async def probe() -> Unmet | None:
         cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
         others = [member for member in cluster.members if member.name != machine.name]
         reasons = [
@@ -94,7 +91,7 @@ async def wait_to_join(
         return _unmet("all etcd members to be up and voting before another joins", reasons)
 
     async with wait_options.client_pool(credentials) as client_pool:
-        await poll_until(machine, lambda: probe(client_pool), wait_options)
+        await poll_until(machine, probe, wait_options)
 
 
 def _is_healthy_voter(member: MemberState) -> bool:
@@ -150,11 +147,8 @@ async def _other_members(
 
     async def probe() -> EtcdCluster | Unmet:
         cluster = EtcdCluster.of(await etcd.views(client_pool, (*control_planes, *leaving)))
-        reasons = (
-            [describe_unknown_member(member, cluster) for member in cluster.unknown_members]
-            if cluster.members
-            else [*cluster.doubts()]
-        )
+        unknown = [describe_unknown_member(member, cluster) for member in cluster.unknown_members]
+        reasons = unknown if cluster.members else [*cluster.doubts()]
         return _unmet("the etcd members to be control planes of the stack", reasons) or cluster
 
     if not others:
@@ -216,9 +210,6 @@ async def explain_missing_api(
     return replace(furthest, final=is_hopeless and wait_options.timeout <= QUICK_PROBE.timeout)
 
 
-_ACTIVE, _PERSISTENT = "v1alpha1", "persistent"
-
-
 @dataclass(frozen=True)
 class NodeReport:
     """The status of a node. A field is None if the node did not report it.
@@ -270,7 +261,12 @@ async def query_node(client_pool: ClientPool, machine: Addressable) -> NodeRepor
             report = replace(report, failed_pulls=list(filter(None, [await failed_installer_pull(client)])))
         elif not status.ready:
             report = replace(report, failed_pulls=await failed_pulls(client, await client.services()))
-    return await _with_configs(report, client)
+    with contextlib.suppress(TalosError):  # Only os:admin may read the machine configs.
+        texts = await client.machine_configurations()
+        report = replace(
+            report, active=texts.get("v1alpha1"), persistent=texts.get("persistent", texts.get("v1alpha1"))
+        )
+    return report
 
 
 async def _query_maintenance_mode(client: Client) -> NodeReport:
@@ -278,15 +274,6 @@ async def _query_maintenance_mode(client: Client) -> NodeReport:
     with contextlib.suppress(TalosError):
         report = replace(report, version=(await client.version()).tag, schematic=await client.schematic())
     return report
-
-
-async def _with_configs(report: NodeReport, client: Client) -> NodeReport:
-    """Add the machine configs, which only os:admin may read."""
-    try:
-        texts = await client.machine_configurations()
-    except TalosError:
-        return report
-    return replace(report, active=texts.get(_ACTIVE), persistent=texts.get(_PERSISTENT, texts.get(_ACTIVE)))
 
 
 def _expiry(certificate: bytes | None) -> datetime | None:

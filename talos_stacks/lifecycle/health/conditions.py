@@ -6,16 +6,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 
-from talos_stacks.clients.talos import address_map
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import (
-    NO_RESPONSE,
-    Code,
-    CredentialsError,
-    EndpointError,
-    ProxiedError,
-    TalosError,
-)
+from talos_stacks.clients.talos import Client, Code, CredentialsError, TalosError, address_map
+from talos_stacks.clients.talos.errors import NO_RESPONSE, EndpointError, ProxiedError
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.core.concurrency import hedged

@@ -7,8 +7,7 @@ import contextlib
 import re
 from collections.abc import Sequence
 
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import TalosError
+from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 

@@ -4,8 +4,7 @@ import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import TalosError
+from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.health import etcd

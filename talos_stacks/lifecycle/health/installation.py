@@ -8,11 +8,10 @@ import os
 import re
 from dataclasses import replace
 
-from talos_stacks.clients.talos import hardware
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import Code, TalosError
+from talos_stacks.clients.talos import Client, Code, TalosError, hardware
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as InstallStatus
 from talos_stacks.clients.talos.models import Stage
+from talos_stacks.lifecycle.health.propagation import active_config
 from talos_stacks.lifecycle.health.pulling import INSTALLER, FailedPull, logged_error
 from talos_stacks.lifecycle.health.unmet import Unmet
 
@@ -97,15 +96,15 @@ async def unattended_installation(client: Client) -> Unmet | None:
     if status.error:
         hint += f"; fix the cause or correct installDisk, and run `up` again ({GUIDE})"
         unmet = Unmet(f"the installation failed: {status.error}", hint)
-        return (
-            replace(unmet, final=True) if status.phase == status.FAILED else replace(unmet, final_after=DISK_DISCOVERY)
-        )
+        if status.phase == status.FAILED:
+            return replace(unmet, final=True)
+        return replace(unmet, final_after=DISK_DISCOVERY)
     return Unmet("the installation has not finished", hint)
 
 
 async def _has_newer_config(client: Client) -> bool:
     """Return whether the config has changed since the last attempt, whose error stays until Talos retries."""
-    config = (await client.resources("config", "MachineConfigs.config.talos.dev")).get("v1alpha1")
+    config = await active_config(client)
     statuses = (await client.resources("runtime", f"{_STATUSES}.talos.dev")).values()
     return config is not None and any(config.changed > status.changed for status in statuses)
 

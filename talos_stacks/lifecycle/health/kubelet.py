@@ -8,8 +8,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import TalosError, redact
+from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import KubeletSpecSpec
 from talos_stacks.clients.talos.machine_config import KUBELET

@@ -10,7 +10,7 @@ Source: pkg/kubelet/kubelet.go and component-helpers/apimachinery/lease/controll
 from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import nodes
-from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.health import clocks
 
 DEFAULT_DURATION = 40

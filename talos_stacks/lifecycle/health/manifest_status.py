@@ -8,8 +8,7 @@ import re
 from collections.abc import Container, Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.talos import decode
-from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos import Client, decode
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest, ExtraManifestsConfigSpec, ManifestStatusSpec
 from talos_stacks.clients.talos.machine_config import describe_manifest, name_of, parse_objects
 from talos_stacks.clients.talos.models import Resource
@@ -59,16 +58,16 @@ def is_built_in(manifest_id: str) -> bool:
     return not _FROM_CONFIG.match(manifest_id)
 
 
-async def manifest_faults(client: Client, shown: Container[str] | None = None) -> list[Unmet]:
-    """Return the manifests that a control plane has not loaded or not applied, with Talos's errors.
+async def manifest_faults(client: Client) -> list[Unmet]:
+    """Return the manifests that a control plane has not loaded or not applied, and why. Raises TalosError."""
+    return [*await unloaded_manifests(client), *await unapplied_manifests(client)]
 
-    ``shown`` has the manifest names that are no secrets; by default, all but URLs. Raises TalosError.
+
+async def unloaded_manifests(client: Client, shown: Container[str] | None = None) -> list[Unmet]:
+    """Return the manifests that the node does not list as its config declares them. Raises TalosError.
+
+    ``shown`` has the manifest names that are no secrets. By default, those are all but URLs.
     """
-    return [*await unloaded_manifests(client, shown), *await unapplied_manifests(client)]
-
-
-async def unloaded_manifests(client: Client, shown: Container[str] | None) -> list[Unmet]:
-    """Return the manifests that the node does not list as its config declares them. Raises TalosError."""
     config = next(iter((await _resources(client, "ExtraManifestsConfigs")).values()), None)
     if config is None:
         return []

@@ -6,10 +6,10 @@ import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TypeVar
 
-from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import NotReady
+from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
 from talos_stacks.core import progress
 from talos_stacks.core.concurrency import poll
@@ -17,11 +17,10 @@ from talos_stacks.lifecycle.health.conditions import (
     API_RESPONDS,
     IN_MAINTENANCE,
     Condition,
-    Unmet,
     first_unmet,
     in_maintenance,
 )
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 
 
 @dataclass
@@ -138,7 +137,10 @@ async def not_ready(checks: Checks, credentials: Credentials, *, wait_options: W
     """Wait for the conditions of each node, and return the failures by node name. Raises CredentialsError."""
     checks = list(checks)
     async with wait_options.client_pool(credentials) as client_pool:
-        waits = (_wait(client_pool, machine, conditions, wait_options) for machine, conditions in checks)
+        waits = (
+            poll_until(machine, partial(first_unmet, client_pool, machine, conditions), wait_options)
+            for machine, conditions in checks
+        )
         results = await asyncio.gather(*waits, return_exceptions=True)
     for result in results:
         if result is not None and not isinstance(result, NotReady):
@@ -190,12 +192,6 @@ def combine_errors(failures: Iterable[NotReady]) -> NotReady:
     """Combine several NotReady errors into one."""
     first, *others = failures
     return NotReady(first.node, first.waiting_for, first.seen, first.hint, waited=first.waited, also=tuple(others))
-
-
-async def _wait(
-    client_pool: ClientPool, machine: Addressable, conditions: Sequence[Condition], wait_options: WaitOptions
-) -> None:
-    await poll_until(machine, lambda: first_unmet(client_pool, machine, conditions), wait_options)
 
 
 async def poll_until(machine: Addressable, probe: Callable[[], Awaitable[T | Unmet]], wait_options: WaitOptions) -> T:

@@ -2,9 +2,6 @@
 
 ApplyConfiguration returns once the configuration is stored. Controllers then derive resources from it and restart
 services, so for a while the old processes still run and report that they are healthy.
-
-A controller that fails keeps its last good output, so the old processes run on and the node looks healthy. After the next
-reboot it has no output at all. The only evidence is Talos's log, because an output that stays the same can be right.
 """
 
 import json
@@ -13,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.models import Resource
 from talos_stacks.lifecycle.health import clocks
@@ -104,6 +101,10 @@ async def failure(client: Client, controller: str, what: str) -> Unmet | None:
 
     ``controller`` is a pattern for its name, and ``what`` names its input for the user. The error is final if it
     follows the last config change. During a boot, a controller may only be too early.
+
+    A controller that fails keeps its last good output, so the old processes run on and the node looks healthy. After
+    the next reboot it has no output at all. The only evidence is Talos's log, because an output that stays the same can
+    be right.
     """
     failed = current_failure(await read_log(client, controller))
     if failed is None:

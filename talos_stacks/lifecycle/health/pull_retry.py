@@ -8,8 +8,8 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import Code, TalosError, ignore_lost_connection
+from talos_stacks.clients.talos import Client, Code, TalosError
+from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.clients.talos.machine_config import STATIC_PODS
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress

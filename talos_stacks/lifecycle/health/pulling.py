@@ -8,8 +8,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError, redact
+from talos_stacks.clients.talos import Client, Code, TalosError
+from talos_stacks.clients.talos.errors import NO_RESPONSE, redact
 from talos_stacks.clients.talos.gen.resources_pb2 import EtcdSpecSpec
 from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.models import Service, Stage

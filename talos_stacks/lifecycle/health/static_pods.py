@@ -11,9 +11,7 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from talos_stacks.clients.talos import decode
-from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.errors import CredentialsError
+from talos_stacks.clients.talos import Client, CredentialsError, decode
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodSpec, StaticPodStatusSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import SchedulerConfigSpec
 from talos_stacks.clients.talos.machine_config import API_SERVER, STATIC_PODS

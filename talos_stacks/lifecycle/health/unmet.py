@@ -4,7 +4,8 @@ import math
 from dataclasses import dataclass
 from typing import NoReturn
 
-from talos_stacks.clients.talos.errors import EndpointError, NotReady, TalosError
+from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos.errors import EndpointError
 
 
 @dataclass(frozen=True)

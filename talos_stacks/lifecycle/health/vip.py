@@ -9,15 +9,14 @@ import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.talos import https
-from talos_stacks.clients.talos.errors import NotReady, TalosError
+from talos_stacks.clients.talos import NotReady, TalosError, https
 from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.lifecycle.health.conditions import Condition, Unmet
+from talos_stacks.lifecycle.health.conditions import Condition
 from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, poll_until, retry_unknown
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 
 _TIMEOUT = 30.0  # seconds
 

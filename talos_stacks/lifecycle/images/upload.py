@@ -2,8 +2,8 @@
 
 import hashlib
 import struct
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import httpx
@@ -21,7 +21,7 @@ from talos_stacks.clients.object_store import (
     with_proxy_rules,
 )
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.polling import report_heartbeats
+from talos_stacks.lifecycle.health.polling import Report, report_heartbeats
 from talos_stacks.lifecycle.images.spec import ImageFile
 
 HEADER_BYTES = 512
@@ -78,7 +78,6 @@ def _describe_other_format(head: bytes) -> str:
     return f"{next(formats, 'is not a disk image')}, but only qcow2 can be imported"
 
 
-Report = Callable[[str], None]
 _CHECKSUM = ".sha256"
 """The suffix of the checksum file. It is written last, so its presence proves that the image is complete."""
 _TIMEOUT = httpx.Timeout(30, read=BUILD_SECONDS)
@@ -110,10 +109,8 @@ async def remove(file: ImageFile, keys: Mapping[str, str]) -> None:
     """Delete the image and its checksum file. Missing files are ignored."""
     with _translate_errors(file):
         for key in (f"{file.key}{_CHECKSUM}", file.key):
-            try:
+            with suppress(FileNotFoundError):
                 await obstore.delete_async(_store(file, keys), key)
-            except FileNotFoundError:
-                continue
 
 
 async def list_bucket(endpoint: str, region: str, bucket: str, keys: Mapping[str, str]) -> list[str] | None:
@@ -157,9 +154,8 @@ async def _read_header(client: httpx.AsyncClient, url: str) -> tuple[bytes, int]
             head += chunk
             if len(head) >= HEADER_BYTES:
                 break
-        total = response.headers.get("Content-Range", "").rpartition("/")[2] or response.headers.get(
-            "Content-Length", ""
-        )
+        headers = response.headers
+        total = headers.get("Content-Range", "").rpartition("/")[2] or headers.get("Content-Length", "")
         if not total.isdecimal():
             raise OperationError(f"{url}: the server does not report the file size")
         return head[:HEADER_BYTES], int(total)

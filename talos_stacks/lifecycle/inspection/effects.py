@@ -61,9 +61,8 @@ def _volume_faults(volume: VolumeSettings, status: hardware.VolumeStatus) -> Ite
     filesystem = {status.XFS: "xfs", status.EXT4: "ext4", status.BTRFS: "btrfs"}.get(status.filesystem)
     if status.phase != status.READY:
         if not (volume.is_system and status.phase == status.MISSING):  # IMAGECACHE exists only if an image has one
-            yield fault(
-                hardware.describe_volume(status), is_pending=status.phase not in (status.FAILED, status.MISSING)
-            )
+            is_pending = status.phase not in (status.FAILED, status.MISSING)
+            yield fault(hardware.describe_volume(status), is_pending=is_pending)
     elif volume.key_types and status.location and not status.encryption_provider:
         yield fault("is not encrypted")
     elif status.encryption_failed_syncs:
@@ -125,10 +124,8 @@ async def probe_secure_boot(running: RunningNode) -> AsyncIterator[Fault]:
 async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]:
     """Require each extension service to run, or to have finished."""
     for name, service in (await running.client.services()).items():
-        is_up = service.state in ("Finished", "Skipped") or (
-            service.state == "Running" and service.healthy is not False
-        )
-        if name.startswith("ext-") and not is_up:
+        is_running = service.state == "Running" and service.healthy is not False
+        if name.startswith("ext-") and not is_running and service.state not in ("Finished", "Skipped"):
             yield Fault(
                 f"service {name}",
                 f"is {service.state}: {redact(service.message)}",

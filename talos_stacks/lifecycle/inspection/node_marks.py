@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Set
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
+from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
 from talos_stacks.machineconfig.pod_impact import as_list
 from talos_stacks.machinery import ConfigError

@@ -11,8 +11,8 @@ from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.core import progress
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode

@@ -13,9 +13,8 @@ from talos_stacks.clients.openstack import Cloud
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, poll_until
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.kubeadm_removal.machine import Power, ServerNetwork, listening_services, removal_annotation
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.successors import (

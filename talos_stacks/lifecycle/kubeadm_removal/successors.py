@@ -8,8 +8,8 @@ from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS, merge_data
 from talos_stacks.clients.kubernetes.nodes import REGION_LABEL, ZONE_LABEL
 from talos_stacks.clients.talos import CredentialsError, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.pod_network import wait_for_pod_network
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -83,12 +83,14 @@ async def wait_until_interoperable(
     async def probe() -> Unmet | None:
         try:
             async with await _client(client_pool, old) as kubeadm, await _client(client_pool, new) as talos:
-                unmet = await _check_tokens(kubeadm, talos, old.name, new.name) or await _check_secrets(
-                    kubeadm, talos, old, new
-                )
+                directions = [(kubeadm, talos, old.name, new.name), (talos, kubeadm, new.name, old.name)]
+                for check, hint in ((_check_token, _ISSUER_HINT), (_check_secret, _ENCRYPTION_HINT)):
+                    for direction in directions:
+                        if problem := await check(*direction):
+                            return Unmet(problem, hint, waiting_for)
         except (KubernetesError, TalosError, CredentialsError) as error:
             return Unmet(str(error), "check both API servers", waiting_for)
-        return unmet and Unmet(*unmet, waiting_for)
+        return None
 
     await poll_until(new, probe, wait_options)
 
@@ -97,29 +99,26 @@ async def _client(client_pool: ClientPool, machine: NodeRef) -> Client:
     return Client(client_pool.kubernetes_url(machine), await client_pool.kubernetes_context(machine))
 
 
-async def _check_tokens(kubeadm: Client, talos: Client, old: str, new: str) -> tuple[str, str] | None:
-    for issuer, reviewer, names in ((kubeadm, talos, (old, new)), (talos, kubeadm, (new, old))):
-        token = (await issuer.post(_TOKEN, {"spec": {"expirationSeconds": 600}}))["status"]["token"]
-        review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
-        if not (await reviewer.post(_REVIEWS, review))["status"].get("authenticated"):
-            return f"{names[1]} rejects a service account token from {names[0]}", _ISSUER_HINT
-    return None
+async def _check_token(issuer: Client, reviewer: Client, issuer_name: str, reviewer_name: str) -> str:
+    token = (await issuer.post(_TOKEN, {"spec": {"expirationSeconds": 600}}))["status"]["token"]
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
+    is_accepted = (await reviewer.post(_REVIEWS, review))["status"].get("authenticated")
+    return "" if is_accepted else f"{reviewer_name} rejects a service account token from {issuer_name}"
 
 
-async def _check_secrets(kubeadm: Client, talos: Client, old: NodeRef, new: NodeRef) -> tuple[str, str] | None:
-    """Write a Secret through each server and read it through the other. Replaces one left by an interrupted check."""
-    for writer, reader, names in ((kubeadm, talos, (old, new)), (talos, kubeadm, (new, old))):
+async def _check_secret(writer: Client, reader: Client, writer_name: str, reader_name: str) -> str:
+    """Write a Secret through one server and read it through the other. Replaces one left by an interrupted check."""
+    await _delete(writer)
+    await writer.post(_SECRETS, {"metadata": {"name": _PROBE_NAME}, "stringData": {"written": "by one of two"}})
+    try:
+        await reader.get(f"{_SECRETS}/{_PROBE_NAME}")
+    except KubernetesError as error:
+        if error.status is None:
+            raise
+        return f"{reader_name} cannot read a Secret written by {writer_name}: {error.message}"
+    finally:
         await _delete(writer)
-        await writer.post(_SECRETS, {"metadata": {"name": _PROBE_NAME}, "stringData": {"written": "by one of two"}})
-        try:
-            await reader.get(f"{_SECRETS}/{_PROBE_NAME}")
-        except KubernetesError as error:
-            if error.status is None:
-                raise
-            return f"{names[1].name} cannot read a Secret written by {names[0].name}: {error.message}", _ENCRYPTION_HINT
-        finally:
-            await _delete(writer)
-    return None
+    return ""
 
 
 async def _delete(client: Client) -> None:

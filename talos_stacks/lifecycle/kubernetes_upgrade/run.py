@@ -29,7 +29,6 @@ from talos_stacks.lifecycle.health.conditions import KUBELET as KUBELET_HEALTHY
 from talos_stacks.lifecycle.health.conditions import (
     RUNS_KUBERNETES,
     WORKER,
-    Unmet,
     control_plane_checks,
     first_unmet,
     in_maintenance,
@@ -45,6 +44,7 @@ from talos_stacks.lifecycle.health.polling import (
     wait,
 )
 from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
@@ -52,6 +52,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
+from talos_stacks.lifecycle.rollout.health import resolved
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.lifecycle.workload.decision import Change
@@ -76,9 +77,9 @@ class Preflight:
 
     async def run(self, configurations: Mapping[str, str]) -> None:
         """Raise OperationError with everything that blocks the upgrade. ``configurations`` are by node name."""
-        problems = [
-            line for member in self._members for line in _check_config(member, configurations[member.machine.name])
-        ]
+        problems: list[str] = []
+        for member in self._members:
+            problems += _check_config(member, configurations[member.machine.name])
         for lines in await asyncio.gather(*map(self._check_node, self._members)):
             problems += lines
         if not problems:
@@ -269,10 +270,8 @@ class _Upgrade:
         names = (member.machine.name for member in kubernetes.in_order)
         self._order = kubernetes.order or RolloutOrder((Group(dict.fromkeys(names, "")),))
         control_planes = [member.machine for member in kubernetes.control_planes]
-        self._soak = Soak(self._order.soak, control_planes, self._credentials, wait_options, kubernetes.health_checks)
-
-    async def _credentials(self) -> Credentials:
-        return self._client_pool.credentials
+        admin = resolved(client_pool.credentials)
+        self._soak = Soak(self._order.soak, control_planes, admin, wait_options, kubernetes.health_checks)
 
     async def run(self, *, adopt: bool) -> None:
         configs = await self._read_configs()

@@ -8,9 +8,9 @@ from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.machine_config import declared, describe_manifest, name_of
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.manifest_status import is_built_in, unloaded_manifests
 from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery.releases.talos_features import has_manifest_inventory
@@ -75,11 +75,9 @@ async def _query(
             if unloaded := await unloaded_manifests(client, manifests.names):
                 seen = "; ".join(dict.fromkeys(unmet.seen for unmet in unloaded))
                 return replace(unloaded[0], seen=seen, waiting_for="the node to load its manifests")
-            version, texts, listed = (
-                await client.version(),
-                await client.machine_configurations(),
-                await client.manifests(),
-            )
+            version = await client.version()
+            texts = await client.machine_configurations()
+            listed = await client.manifests()
         except TalosError as error:
             return Unmet(error.message, error.hint, "the node to list its manifests")
         active = declared(texts.get("v1alpha1", ""))

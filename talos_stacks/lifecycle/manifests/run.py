@@ -10,12 +10,12 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, controllers
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.machine_config import name_of
-from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import (
     HANDOVER,
@@ -35,7 +35,6 @@ from talos_stacks.lifecycle.manifests.desired import (
 from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, BootstrapManifests, Manifests, Secrets, is_synced
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
-from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.spec import is_skipped
 from talos_stacks.topology import Topology
 
@@ -191,7 +190,7 @@ class _Sync:
 
 
 async def retry_with_api(
-    control_planes: Sequence[NodeRef],
+    control_planes: Sequence[Addressable],
     client_pool: ClientPool,
     wait_options: WaitOptions,
     waiting_for: str,
@@ -276,7 +275,7 @@ async def record_new_cluster(
         return ""
 
     async with wait_options.client_pool(credentials) as client_pool:
-        await retry_with_api(_control_planes(topology), client_pool, wait_options, "the list of workloads", record)
+        await retry_with_api(topology.members, client_pool, wait_options, "the list of workloads", record)
     return bool(workloads)
 
 
@@ -291,11 +290,7 @@ async def wait_for_entries(topology: Topology, credentials: Credentials, wait_op
 
     with suppress(NotReady, OperationError):
         async with wait_options.client_pool(credentials) as client_pool:
-            await retry_with_api(_control_planes(topology), client_pool, wait_options, ROLLOUTS, verify)
-
-
-def _control_planes(topology: Topology) -> list[NodeRef]:
-    return [NodeRef.of(node) for node in topology.members]
+            await retry_with_api(topology.members, client_pool, wait_options, ROLLOUTS, verify)
 
 
 _NO_NAMESPACE = "is not written, because its namespace does not exist yet"

@@ -79,11 +79,6 @@ class CommandMarker:
     was_ready: bool
     was_serving: bool
 
-    @property
-    def text(self) -> str:
-        """The annotation's value."""
-        return json.dumps(asdict(self), sort_keys=True)
-
 
 def command_marker_in(annotations: Mapping[str, str]) -> CommandMarker | None:
     """Return the command's marker in a Node's annotations, or None if it is missing, invalid or expired."""

@@ -8,9 +8,9 @@ from talos_stacks.clients.talos import ApplyMode, Code, Credentials, NotReady, T
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.installation import unattended_installation
 from talos_stacks.lifecycle.health.polling import FAST_BACKOFF, NODE_PROBE, Report, WaitOptions, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN

@@ -12,8 +12,8 @@ from talos_stacks.clients.talos.errors import INTERRUPTED, NEEDS_REBOOT
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.core import progress
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, wait_for_api
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_markers import GRACE, mark_as_tried
 
 Gate = Callable[[float], Awaitable[None]]

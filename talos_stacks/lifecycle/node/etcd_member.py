@@ -12,10 +12,10 @@ from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health import etcd, etcd_alarms, quorum, vip
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.identity import require_own_member
 from talos_stacks.lifecycle.health.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.locks import cluster_lock, release_and_remove
 from talos_stacks.lifecycle.node.spec import NodeTask
 
@@ -108,9 +108,8 @@ class EtcdMembership:
         for view in await self._views():
             if view.up and view.has_talos and view.status and etcd_alarms.alarms_in(view.status):
                 for kind in await etcd_alarms.clear_obsolete_alarms(await self._client_pool.client(view)):
-                    self._wait_options.report(
-                        progress.notice(self._machine, f"cleared the {kind} alarm of a former member")
-                    )
+                    message = f"cleared the {kind} alarm of a former member"
+                    self._wait_options.report(progress.notice(self._machine, message))
                 return
 
     async def forfeit_leadership(self) -> None:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar
 
-from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
+from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, Node, drain, nodes
 from talos_stacks.clients.kubernetes.drain import (
     NO_GUARD,
     DrainGuard,
@@ -17,7 +17,6 @@ from talos_stacks.clients.kubernetes.drain import (
     is_unmanaged,
     pods_to_evict,
 )
-from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.kubernetes.pods import delete_daemon_pods_at
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError

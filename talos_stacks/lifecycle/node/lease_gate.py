@@ -14,7 +14,7 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core.concurrency import Once, hedged
 from talos_stacks.lifecycle.health import etcd_alarms, kubelet
-from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet, in_maintenance
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, in_maintenance
 from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.lifecycle.health.polling import (
     ONE_SLOW_TRY,
@@ -28,7 +28,7 @@ from talos_stacks.lifecycle.health.polling import (
     poll_until,
     warn,
 )
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node, is_api_down, ready_api
 from talos_stacks.lifecycle.node.open_records import GIVING_UP, OpenRecords, Work

@@ -7,7 +7,7 @@ from functools import partial
 from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError, hardware
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health.conditions import API_RESPONDS, Unmet
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS
 from talos_stacks.lifecycle.health.polling import (
     FAST_BACKOFF,
     QUICK_PROBE,
@@ -18,6 +18,7 @@ from talos_stacks.lifecycle.health.polling import (
     poll_until,
     warn,
 )
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.inspection.disks import VolumeRoom, find_room
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, is_api_down, operation_context

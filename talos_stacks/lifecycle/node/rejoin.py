@@ -25,11 +25,8 @@ async def rejoin(task: Outage, credentials: Credentials, report: Report) -> None
         outage = NodeOutage(task, client_pool, wait_options)
         boot = await outage.calls.current_boot()
         if await _is_only_corrupt_member(task, client_pool):
-            report(
-                progress.activity(
-                    machine, "removing its corrupt etcd member first, so that Kubernetes can drain the node"
-                )
-            )
+            message = "removing its corrupt etcd member first, so that Kubernetes can drain the node"
+            report(progress.activity(machine, message))
             async with quorum_lock(machine, credentials, wait_options):
                 await outage.member.force_remove()
         await outage.member.clear_obsolete_alarms()

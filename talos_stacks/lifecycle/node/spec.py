@@ -61,12 +61,11 @@ def write_machine(machine: NodeRef) -> dict[str, Any]:
 
 
 def _read_control_planes(entries: Iterable[Mapping[str, Any]]) -> tuple[NodeRef, ...]:
-    return tuple(
-        (KubeadmMachine if entry.get("kubeadm") else NodeRef)(
-            entry["node"], entry["address"], bool(entry.get("retire"))
-        )
-        for entry in entries
-    )
+    machines = []
+    for entry in entries:
+        kind = KubeadmMachine if entry.get("kubeadm") else NodeRef
+        machines.append(kind(entry["node"], entry["address"], bool(entry.get("retire"))))
+    return tuple(machines)
 
 
 def _write_control_planes(machines: Iterable[NodeRef]) -> list[dict[str, Any]]:

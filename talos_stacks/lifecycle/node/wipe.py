@@ -10,16 +10,17 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError, WipeMode
 from talos_stacks.clients.talos.errors import ignore_lost_connection
-from talos_stacks.clients.talos.models import Disk, WipeMode
+from talos_stacks.clients.talos.models import Disk
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.formats.records import former_wipe_command
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.conditions import Unmet, healthy_node
+from talos_stacks.lifecycle.health.conditions import healthy_node
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, label, poll_until, wait, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.inspection.disk_identity import DataDisks, DiskIdentity
 from talos_stacks.lifecycle.node.annotations import (
     COMMAND,

@@ -9,8 +9,8 @@ from dataclasses import replace
 from functools import partial
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node
-from talos_stacks.clients.talos import Client, Credentials, NotReady, RebootMode, TalosError
-from talos_stacks.clients.talos.errors import INTERRUPTED, Code, EndpointError, ProxiedError, WrongMachineError
+from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, RebootMode, TalosError
+from talos_stacks.clients.talos.errors import INTERRUPTED, EndpointError, ProxiedError, WrongMachineError
 from talos_stacks.clients.talos.hardware import awaits_installation, labels_to_wipe
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
@@ -18,9 +18,10 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, DESTROY, WITHOUT_ETCD
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.lifecycle.health import etcd
-from talos_stacks.lifecycle.health.conditions import Unmet, in_maintenance
+from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.identity import require_identity
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, Report, WaitOptions, label, poll_until, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, has_ready_node, operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
@@ -249,9 +250,8 @@ class _Removal:
                 return state
             member, node = await self._cluster_entries()
             if state is RemovalState.UNREACHABLE and node and node.is_foreign:
-                self._wait_options.report(
-                    progress.activity(self._machine, f"skipped, because it runs {node.system}, not Talos")
-                )
+                message = f"skipped, because it runs {node.system}, not Talos"
+                self._wait_options.report(progress.activity(self._machine, message))
                 return RemovalObservation(state, member=False, node=False)
             if member is None:
                 hint = "run `talos-stacks etcd status`, which tells a failed connection from a lost quorum"
@@ -406,9 +406,8 @@ class _Removal:
 
     async def _drop_config(self, client: Client) -> None:
         """Talos cannot reset a machine without STATE, but that machine loses its config when it goes down."""
-        self._wait_options.report(
-            progress.activity(self._machine, "Talos is not installed, so there is nothing to wipe")
-        )
+        message = "Talos is not installed, so there is nothing to wipe"
+        self._wait_options.report(progress.activity(self._machine, message))
         await (client.reboot(RebootMode.POWERCYCLE) if self._membership.reboot else client.shutdown(force=True))
 
     async def _wait(self) -> None:

@@ -10,7 +10,6 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import (
     ONE_SLOW_TRY,
     ONE_TRY,
@@ -20,6 +19,7 @@ from talos_stacks.lifecycle.health.polling import (
     label,
     poll_until,
 )
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, RunningNode, inspect_node
 from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING, Mark, MarkChanges, marks_in, record_of

@@ -58,6 +58,15 @@ _ETCD_QUERY_TIMEOUT = 20
 """Seconds for the control planes to report whether they run etcd. This leaves each call its usual timeout."""
 
 
+def resolved(credentials: Credentials) -> GetCredentials:
+    """Return the function for credentials that are already known."""
+
+    async def get() -> Credentials:
+        return credentials
+
+    return get
+
+
 class HealthProbe:
     """Queries and waits for node health. Each ``wait_`` method raises NotReady after ``rollout.timeout``."""
 
@@ -275,10 +284,8 @@ class HealthProbe:
         """
         topology, credentials = self._topology, await self._credentials()
         kubeadm = topology.migration.control_planes if topology.migration else ()
-        others: list[Node | KubeadmNode] = [
-            *kubeadm,
-            *(node for node in self._leaving if isinstance(node, Node) and node.hold),
-        ]
+        held = (node for node in self._leaving if isinstance(node, Node) and node.hold)
+        others: list[Node | KubeadmNode] = [*kubeadm, *held]
         await self.wait_until_installed(*topology.nodes)
         async with etcd.retrying_failed_joins(topology.controlplanes, credentials, wait_options=self._wait_options):
             await wait_for_healthy_cluster(

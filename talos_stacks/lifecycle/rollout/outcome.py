@@ -14,10 +14,10 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health import etcd_alarms
-from talos_stacks.lifecycle.health.conditions import READY, Unmet, healthy_node, in_maintenance
+from talos_stacks.lifecycle.health.conditions import READY, healthy_node, in_maintenance
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, QUICK_PROBE, WaitOptions, all_of, label, not_ready, wait
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.manifests.run import wait_for_entries
 from talos_stacks.lifecycle.node.config_markers import is_on_trial
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, poll_api
@@ -33,6 +33,7 @@ from talos_stacks.lifecycle.node.open_records import (
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.effects import EffectCheck, MarkGate
+from talos_stacks.lifecycle.rollout.health import resolved
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.state.update_records import NONE_CHANGED, ChangedNodes
@@ -78,7 +79,7 @@ class RepeatedGates:
 
         healthy = [node for node, _ in checks if node.name not in failures]
         await asyncio.gather(*(check(node, self._verify(node, records, changed)) for node in healthy))
-        soak = Soak.of(self._topology, self._control_planes, self._get_credentials, self._wait_options)
+        soak = Soak.of(self._topology, self._control_planes, resolved(self._credentials), self._wait_options)
         for node in active:
             if soak and node.name in records.names_with(Work.SOAK) and not (failures or self._is_brief):
                 await check(node, soak.watch(node))
@@ -101,7 +102,7 @@ class RepeatedGates:
                 await wait([(node, [READY])], self._credentials, wait_options=wait_options)
             if not is_marked:
                 return
-            effects = EffectCheck(self._topology, self._control_planes, self._get_credentials, wait_options)
+            effects = EffectCheck(self._topology, self._control_planes, resolved(self._credentials), wait_options)
             effects.record_unknown(node)
             await effects.wait(node)
             task = NodeTask(**task_fields(self._topology, node, self._control_planes))
@@ -118,9 +119,6 @@ class RepeatedGates:
             return None
 
         await poll_api(client_pool, self._control_planes, machine, self._wait_options, probe)
-
-    async def _get_credentials(self) -> Credentials:
-        return self._credentials
 
 
 _CONCURRENCY = 50

@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.node.outage import UNFINISHED_UPGRADE, Disruption, N
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields, possible_members
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
-from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
+from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey, resolved
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.runner import NodeRunner
@@ -47,18 +47,15 @@ class RollingReboot:
         held = [node.name for node in topology.held]
         self._topology = topology = topology.without_held_nodes()
         leaving = [node for node in self._members if node not in topology.controlplanes]
+        admin = resolved(credentials)
         self._probe = probe = HealthProbe(
-            topology, leaving, self._get_credentials, wait_options, held=held, is_new_cluster=is_new_cluster
+            topology, leaving, admin, wait_options, held=held, is_new_cluster=is_new_cluster
         )
-        soak = Soak.of(topology, self._members, self._get_credentials, wait_options)
+        soak = Soak.of(topology, self._members, admin, wait_options)
+        scheduler = RolloutScheduler(topology, probe, HealthSurvey(probe, topology.nodes), soak)
+        effects = EffectCheck(topology, self._members, admin, wait_options)
         self._runner = NodeRunner(
-            topology,
-            self._members,
-            self._get_credentials,
-            wait_options,
-            probe=probe,
-            scheduler=RolloutScheduler(topology, probe, HealthSurvey(probe, topology.nodes), soak),
-            effects=EffectCheck(topology, self._members, self._get_credentials, wait_options),
+            topology, self._members, admin, wait_options, probe=probe, scheduler=scheduler, effects=effects
         )
         self.rebooted: list[str] = []
 
@@ -126,9 +123,6 @@ class RollingReboot:
     async def _may_be_cordoned(self, node: Node) -> bool:
         records = await read_open_records([node], self._members, self._credentials)
         return isinstance(records, Unknown) or node.name in records.names_with(Work.DRAIN)
-
-    async def _get_credentials(self) -> Credentials:
-        return self._credentials
 
 
 async def reboot_node(

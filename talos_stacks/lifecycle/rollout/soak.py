@@ -14,7 +14,7 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.conditions import READY, Condition, Unmet, first_unmet, healthy_node
+from talos_stacks.lifecycle.health.conditions import READY, Condition, first_unmet, healthy_node
 from talos_stacks.lifecycle.health.polling import (
     ONE_SLOW_TRY,
     QUICK_PROBE,
@@ -25,6 +25,7 @@ from talos_stacks.lifecycle.health.polling import (
     report_heartbeats,
     retry_unknown,
 )
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.annotations import SOAK
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records

@@ -14,8 +14,9 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError, addres
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.conditions import Condition, Unmet
+from talos_stacks.lifecycle.health.conditions import Condition
 from talos_stacks.lifecycle.health.polling import NO_RETRY, WaitOptions, poll_until, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.workload.spec import SKIP, is_skipped
 from talos_stacks.machinery.sections import parse_shared

@@ -14,9 +14,10 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.machine_identity import Roster
-from talos_stacks.lifecycle.health.conditions import WORKER, Unmet, control_plane_checks, in_maintenance
+from talos_stacks.lifecycle.health.conditions import WORKER, control_plane_checks, in_maintenance
 from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, poll_until, wait
 from talos_stacks.lifecycle.health.propagation import SETTLE
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -156,9 +157,8 @@ class ConfigUpdater:
         is_gone = error.code in INTERRUPTED or isinstance(error, ProxiedError)
         if machine.name not in self._leaving or isinstance(error, EndpointError) or not is_gone or silent < longest:
             return False
-        self._wait_options.report(
-            progress.activity(machine, f"skipped, because it is being removed and has not responded for {silent:.0f} s")
-        )
+        message = f"skipped, because it is being removed and has not responded for {silent:.0f} s"
+        self._wait_options.report(progress.activity(machine, message))
         return True
 
     async def _client(self, machine: NodeRef) -> Client:

@@ -1,7 +1,7 @@
 """Rotate the CAs and the bootstrap token of a running cluster, one step at a time and behind health gates."""
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -35,15 +35,10 @@ class RotationPreflight:
 
     async def run(self, kinds: Collection[str], wait_options: WaitOptions) -> None:
         """Raise OperationError if a node would stop the rotation of one of these secrets."""
-        try:
-            async with AsyncExitStack() as stack:
-                machines = ConfigUpdater(self.talos_cas, self.leaving, wait_options, self.roster)
-                await machines.connect(stack)
-                await machines.require_changeable([*self.control_planes, *self.workers])
-                if len(self.talos_cas) == 1:  # During an earlier rotation, the nodes may accept no common client.
-                    await self._pass_gates(kinds, machines, wait_options)
-        except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
-            raise OperationError(str(error)) from None
+        async with _connected(ConfigUpdater(self.talos_cas, self.leaving, wait_options, self.roster)) as machines:
+            await machines.require_changeable([*self.control_planes, *self.workers])
+            if len(self.talos_cas) == 1:  # During an earlier rotation, the nodes may accept no common client.
+                await self._pass_gates(kinds, machines, wait_options)
 
     async def _pass_gates(self, kinds: Collection[str], machines: ConfigUpdater, wait_options: WaitOptions) -> None:
         running = machines.running([*self.control_planes, *self.workers])
@@ -58,31 +53,6 @@ _SECRETS = "/api/v1/namespaces/kube-system/secrets"
 _TYPE = "bootstrap.kubernetes.io/token"
 _GROUP = "system:bootstrappers:nodes"
 """The group that Talos's built-in manifests allow to join, and whose certificate requests they approve."""
-
-
-async def rotate_token(
-    tokens: Sequence[str],
-    control_planes: Sequence[NodeRef],
-    workers: Sequence[NodeRef],
-    machines: ConfigUpdater,
-    wait_options: WaitOptions,
-    check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
-) -> None:
-    """Switch the cluster to the last of ``tokens``, or resume doing so. Raises NotReady, TalosError and OperationError.
-
-    Kubelets only need the token to join, but Talos restarts the kubelet and all static pods when it changes.
-    """
-    *old, new = tokens
-
-    async def with_api(waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
-        if running := machines.running(control_planes):
-            hint = "see `talosctl health`, then run `up` again to resume"
-            await retry_with_api(running, machines.newest, wait_options, waiting_for, work, hint)
-
-    await with_api("a Secret with the new bootstrap token", partial(_create_secret, new))
-    restart = RollingRestart(control_planes, workers, machines, wait_options, check)
-    await restart.change_all(partial(with_token, new), "uses the new bootstrap token")
-    await with_api("the old bootstrap tokens to be deleted", partial(_delete_secrets, old))
 
 
 async def _create_secret(token: str, api: Client) -> None:
@@ -132,25 +102,31 @@ async def rotate(
     their first config has the new secrets. Nodes named in ``leaving`` are skipped if they are unreachable.
     """
     wait_options = WaitOptions(timeout=timeout, report=report)
+    async with _connected(ConfigUpdater(authorities.talos, leaving, wait_options, roster)) as machines:
+        rotation = _Rotation(authorities, control_planes, workers, machines, wait_options, check)
+        # After a lost state was rebuilt, a history repeats the current secret.
+        if len(set(authorities.talos)) > 1:
+            await rotation.rotate_talos_ca()
+        if len(set(authorities.kubernetes)) > 1:
+            await rotation.rotate_kubernetes_ca()
+        if len(set(tokens)) > 1:
+            await rotation.rotate_token(tokens)
+
+
+@asynccontextmanager
+async def _connected(machines: ConfigUpdater) -> AsyncIterator[ConfigUpdater]:
+    """Open the client pools for the block, and raise its client errors as OperationError."""
     try:
         async with AsyncExitStack() as stack:
-            machines = ConfigUpdater(authorities.talos, leaving, wait_options, roster)
             await machines.connect(stack)
-            rotation = _CaRotation(authorities, control_planes, workers, machines, wait_options, check)
-            # After a lost state was rebuilt, a history repeats the current secret.
-            if len(set(authorities.talos)) > 1:
-                await rotation.rotate_talos_ca()
-            if len(set(authorities.kubernetes)) > 1:
-                await rotation.rotate_kubernetes_ca()
-            if len(set(tokens)) > 1:
-                await rotate_token(tokens, control_planes, workers, machines, wait_options, check)
+            yield machines
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
         raise OperationError(str(error)) from None
 
 
 @dataclass(frozen=True, repr=False)
-class _CaRotation:
-    """The rotation of a cluster's CAs."""
+class _Rotation:
+    """The rotation of a cluster's secrets. Methods raise NotReady, TalosError and OperationError."""
 
     authorities: CaHistory
     control_planes: Sequence[NodeRef]
@@ -191,6 +167,22 @@ class _CaRotation:
         for worker in self.machines.running(self.workers):
             await restart.change_worker(worker, *drop)
         await restart.change_control_planes(*drop)
+
+    async def rotate_token(self, tokens: Sequence[str]) -> None:
+        """Switch the cluster to the last of ``tokens``, or resume doing so.
+
+        Kubelets only need the token to join, but Talos restarts the kubelet and all static pods when it changes.
+        """
+        *old, new = tokens
+        await self._with_api("a Secret with the new bootstrap token", partial(_create_secret, new))
+        restart = RollingRestart(self.control_planes, self.workers, self.machines, self.wait_options, self.check)
+        await restart.change_all(partial(with_token, new), "uses the new bootstrap token")
+        await self._with_api("the old bootstrap tokens to be deleted", partial(_delete_secrets, old))
+
+    async def _with_api(self, waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
+        if running := self.machines.running(self.control_planes):
+            hint = "see `talosctl health`, then run `up` again to resume"
+            await retry_with_api(running, self.machines.newest, self.wait_options, waiting_for, work, hint)
 
     async def _restart_pods(self, drop: Change) -> None:
         """The rotation of another secret also comes here, long after the last control plane has dropped the old CA."""

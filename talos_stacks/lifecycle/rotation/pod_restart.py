@@ -147,23 +147,16 @@ class _Workload:
     serving: int
 
 
+@dataclass(frozen=True, repr=False)
 class PodRestart:
     """The restart for one new CA. It keeps no record, because a pod's age shows whether it has been replaced."""
 
-    def __init__(
-        self,
-        ca: str,
-        control_planes: Sequence[NodeRef],
-        client_pool: ClientPool,
-        wait_options: WaitOptions,
-        check: WorkloadCheck,
-    ) -> None:
-        """All control planes must issue from ``ca``, which is PEM."""
-        self._ca = ca.strip()
-        self._control_planes = control_planes
-        self._client_pool = client_pool
-        self._wait_options = wait_options
-        self._check = check
+    ca: str
+    """The CA in PEM. All control planes must issue from it."""
+    control_planes: Sequence[NodeRef]
+    client_pool: ClientPool
+    wait_options: WaitOptions
+    check: WorkloadCheck
 
     async def run(self) -> None:
         """Restart the workloads, and name the other stale pods. Raises NotReady, KubernetesError and OperationError."""
@@ -180,37 +173,37 @@ class PodRestart:
         if left := [name_of(pod) for pod in await self._poll(all_pods) if publication.is_stale(pod)]:
             problem = "these pods were not restarted, and may have only the old Kubernetes CA"
             hint = "restart those that use the Kubernetes API, or reboot their nodes with `talos-stacks reboot`"
-            warn(self._wait_options.report, f"{problem}: {join_names(left, limit=10)}; {hint}")
+            warn(self.wait_options.report, f"{problem}: {join_names(left, limit=10)}; {hint}")
 
     async def _read_publication(self, api: Client) -> Publication | Unmet:
+        ca = self.ca.strip()
         namespaces = {pod["metadata"]["namespace"] for pod in await all_pods(api) if mounts_ca(pod)}
         times = {}
         if namespaces:
             for item in (await api.get("/api/v1/configmaps", fieldSelector=f"metadata.name={ROOT_CA}"))["items"]:
-                if self._ca in (item.get("data") or {}).get("ca.crt", ""):
+                if ca in (item.get("data") or {}).get("ca.crt", ""):
                     times[item["metadata"]["namespace"]] = changed_at(item)
         if missing := namespaces - times.keys():
             seen = f"{ROOT_CA} lacks it in {join_names(sorted(missing), limit=3)}"
             return Unmet(seen, f"see the log of kube-controller-manager, {_HINT}", "the new CA to be published")
         running_nodes = {node.name for node in await nodes.nodes(api) if node.is_reporting}
-        return Publication(hashlib.sha256(self._ca.encode()).hexdigest()[:16], times, running_nodes)
+        return Publication(hashlib.sha256(ca.encode()).hexdigest()[:16], times, running_nodes)
 
     async def _restart(self, workload: _Workload, publication: Publication) -> str:
         """Return why the rotation has to stop, or "". Each pod gets the whole timeout."""
-        self._wait_options.report(progress.activity(self._control_planes[0], f"restarting {workload.reference}"))
+        self.wait_options.report(progress.activity(self.control_planes[0], f"restarting {workload.reference}"))
         try:
             while await self._poll(partial(_advance, workload=workload, publication=publication)):
                 pass
         except NotReady as error:
-            is_excluded = workload.reference.namespace in self._check.excluded_namespaces
-            if self._check.is_enabled and not is_excluded and not is_skipped():
+            is_excluded = workload.reference.namespace in self.check.excluded_namespaces
+            if self.check.is_enabled and not is_excluded and not is_skipped():
                 return str(error)
-            warn(self._wait_options.report, f"{workload.reference} did not restart: {error.seen}")
+            warn(self.wait_options.report, f"{workload.reference} did not restart: {error.seen}")
         return ""
 
     async def _poll(self, work: Callable[[Client], Awaitable[T | Unmet]]) -> T:
-        control_planes = self._control_planes
-        return await poll_api(self._client_pool, control_planes, control_planes[0], self._wait_options, work)
+        return await poll_api(self.client_pool, self.control_planes, self.control_planes[0], self.wait_options, work)
 
 
 async def _find_workloads(api: Client, publication: Publication) -> list[_Workload]:

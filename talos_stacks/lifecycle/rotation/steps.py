@@ -4,7 +4,7 @@ Each edit starts from what the config already has, so repeating a step changes n
 """
 
 import base64
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from enum import Enum
@@ -98,15 +98,14 @@ def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyP
     documents = documents_in(text)
     settings = _ca_settings(documents, kind)
     current, new = settings.read(), pairs[-1]
-    if current.ca not in [_trimmed(pair.crt) for pair in pairs]:
+    if current.ca not in [pair.crt.strip() for pair in pairs]:
         raise OperationError(
             f"its {kind.name.title()} CA never belonged to this stack; check that the node is part of this cluster"
         )
-    ca, accepted = _STEPS[step](current, _trimmed(new.crt), {_trimmed(pair.crt) for pair in pairs[:-1]})
-    target = Trust(ca, tuple(dict.fromkeys(accepted)))
+    target = _trust_after(step, current, new.crt.strip(), {pair.crt.strip() for pair in pairs[:-1]})
     if target == current:
         return text
-    settings.write(target, new.key if ca != current.ca else None)
+    settings.write(target, new.key if target.ca != current.ca else None)
     return _dump(documents)
 
 
@@ -122,25 +121,16 @@ def with_token(token: str, text: str) -> str:
     return _dump(documents)
 
 
-def _accept(current: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
-    return current.ca, [*current.accepted] if current.ca == new else [*current.accepted, new]
-
-
-def _issue(current: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
-    if current.ca == new:
-        return current.ca, [*current.accepted]
-    return new, [*(crt for crt in current.accepted if crt != new), current.ca]
-
-
-def _drop(current: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
-    return current.ca, [crt for crt in current.accepted if crt not in old]
-
-
-_STEPS: dict[RotationStep, Callable[[Trust, str, set[str]], tuple[str, list[str]]]] = {
-    RotationStep.ACCEPT: _accept,
-    RotationStep.ISSUE: _issue,
-    RotationStep.DROP: _drop,
-}
+def _trust_after(step: RotationStep, current: Trust, new: str, old: set[str]) -> Trust:
+    ca, accepted = current.ca, list(current.accepted)
+    if step is RotationStep.ACCEPT and ca != new:
+        accepted.append(new)
+    elif step is RotationStep.ISSUE and ca != new:
+        accepted = [*(crt for crt in accepted if crt != new), ca]
+        ca = new
+    elif step is RotationStep.DROP:
+        accepted = [crt for crt in accepted if crt not in old]
+    return Trust(ca, tuple(dict.fromkeys(accepted)))
 
 
 def _ca_settings(documents: Sequence[MappingNode], ca_kind: CaKind) -> "_Fields | _Document":
@@ -177,7 +167,7 @@ class _Fields:
 
     @staticmethod
     def _pem(node: Node | None) -> str:
-        return _trimmed(base64.b64decode(_value(node, "crt")).decode())
+        return base64.b64decode(_value(node, "crt")).decode().strip()
 
 
 @dataclass(frozen=True)
@@ -190,16 +180,16 @@ class _Document:
     def read(self) -> Trust:
         """Return the configured CAs."""
         node = entry(self.document, "acceptedCAs")
-        accepted = tuple(_trimmed(item.value) for item in node.value) if isinstance(node, SequenceNode) else ()
+        accepted = tuple(item.value.strip() for item in node.value) if isinstance(node, SequenceNode) else ()
         if self.is_worker:
             return Trust(accepted[0] if accepted else "", accepted[1:])
-        return Trust(_trimmed(_value(entry(self.document, "issuingCA"), "cert")), accepted)
+        return Trust(_value(entry(self.document, "issuingCA"), "cert").strip(), accepted)
 
     def write(self, target: Trust, key: str | None) -> None:
         """Set the CAs. ``key`` is the key of a new issuing CA, or None if that CA stays."""
         accepted = [*([target.ca] if self.is_worker else ()), *target.accepted]
         if key is not None and not self.is_worker:
-            pair = {"cert": f"{target.ca}\n", "key": f"{_trimmed(key)}\n"}
+            pair = {"cert": f"{target.ca}\n", "key": f"{key.strip()}\n"}
             _set(self.document, "issuingCA", _mapping(pair))
         _set(self.document, "acceptedCAs", _list([_text(f"{crt}\n") for crt in accepted]))
 
@@ -237,8 +227,4 @@ def _text(value: str) -> ScalarNode:
 
 
 def _encoded(pem: str) -> str:
-    return base64.b64encode(f"{_trimmed(pem)}\n".encode()).decode()
-
-
-def _trimmed(pem: str) -> str:
-    return pem.strip()
+    return base64.b64encode(f"{pem.strip()}\n".encode()).decode()

@@ -30,7 +30,7 @@ _FILE_HINTS = {
 
 
 class SnapshotVerifier:
-    """A write-only file object that verifies the snapshot written to it, without storing it."""
+    """Verifies the snapshot that is written to it, without storing it."""
 
     def __init__(self) -> None:
         self.size = 0
@@ -38,17 +38,13 @@ class SnapshotVerifier:
         self._last = b""
         self._hash = hashlib.sha256()
 
-    def write(self, chunk: bytes) -> int:
+    def write(self, chunk: bytes) -> None:
         """Process the next chunk."""
         self.size += len(chunk)
         self._first += chunk[: _MAGIC.stop - len(self._first)]
         buffered = self._last + chunk
         self._hash.update(buffered[:-_HASH])
         self._last = buffered[-_HASH:]
-        return len(chunk)
-
-    def flush(self) -> None:
-        """Do nothing, because nothing is stored."""
 
     @property
     def sha256(self) -> str:

@@ -14,15 +14,7 @@ from talos_stacks.core import progress
 from talos_stacks.core.concurrency import poll
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.cluster import wait_for_healthy_cluster
-from talos_stacks.lifecycle.health.conditions import (
-    API_RESPONDS,
-    ETCD,
-    INSTALLED,
-    Condition,
-    Unmet,
-    etcd_voter,
-    rebooted,
-)
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, ETCD, INSTALLED, Condition, etcd_voter, rebooted
 from talos_stacks.lifecycle.health.etcd import (
     EtcdDataObservation,
     EtcdDataState,
@@ -33,7 +25,7 @@ from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
 from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
 from talos_stacks.lifecycle.health.quorum import majority
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError, UnreachableError
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]
@@ -308,13 +300,9 @@ def is_corrupt(observations: Iterable[EtcdDataObservation]) -> bool:
 
 
 def _describe_leader(serving: Iterable[EtcdDataObservation]) -> str:
-    return "\n".join(
-        [
-            "etcd still has a leader; nothing was changed, because a restore would discard its data",
-            *map(str, serving),
-            "to go back to the snapshot anyway, add --discard-current; `talos-stacks etcd rejoin` repairs one member",
-        ]
-    )
+    problem = "etcd still has a leader; nothing was changed, because a restore would discard its data"
+    hint = "to go back to the snapshot anyway, add --discard-current; `talos-stacks etcd rejoin` repairs one member"
+    return "\n".join([problem, *map(str, serving), hint])
 
 
 async def _reject_hidden_members(client_pool: ClientPool, serving: Sequence[EtcdDataObservation]) -> None:
@@ -334,13 +322,9 @@ async def _reject_hidden_members(client_pool: ClientPool, serving: Sequence[Etcd
 
 def _not_proven(unknown: Iterable[EtcdDataObservation], *, has_leader: bool) -> str:
     problem = "cannot erase all etcd members" if has_leader else "cannot prove that etcd has lost quorum"
-    return "\n".join(
-        [
-            f"{problem}, so nothing was changed; these nodes may still be running:",
-            *map(str, unknown),
-            "bring them back, or pass --lost NAME for each one that will never come back with its data",
-        ]
-    )
+    title = f"{problem}, so nothing was changed; these nodes may still be running:"
+    hint = "bring them back, or pass --lost NAME for each one that will never come back with its data"
+    return "\n".join([title, *map(str, unknown), hint])
 
 
 async def _wait_for_connection(

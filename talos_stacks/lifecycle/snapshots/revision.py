@@ -38,9 +38,23 @@ class StampedSnapshot:
     snapshot: SnapshotFile
     update: bolt.Update
 
-    def __call__(self) -> AsyncIterator[bytes]:
-        """Return the new database and its hash."""
-        return _updated_chunks(self.snapshot, self.update)
+    async def __call__(self) -> AsyncIterator[bytes]:
+        """Yield the new database and its hash. That hash replaces the original's, so the original is verified."""
+        update = self.update
+        original = SnapshotVerifier()
+        digest = hashlib.sha256(update.head)
+        yield update.head
+        async for chunk in self.snapshot.chunks():
+            start = max(len(update.head) - original.size, 0)
+            end = max(update.end - original.size, 0)
+            original.write(chunk)
+            if kept := chunk[start:end]:
+                digest.update(kept)
+                yield kept
+        original.check(skip_hash=True)
+        _require_size(original.size, update)
+        digest.update(update.tail)
+        yield update.tail + digest.digest()
 
 
 def with_new_revision(snapshot: SnapshotFile, report: Report) -> StampedSnapshot:
@@ -90,21 +104,3 @@ def _lowest_stamp(snapshot: SnapshotFile) -> int:
     stored = bolt.read_bucket(snapshot.read_at, _BUCKET).get(_COMPACTION_KEYS[0])
     compacted: int = _REVISION.unpack(stored)[0] if stored else 0
     return max(_EARLIEST_STAMP, compacted + _SMALLEST_INCREASE)
-
-
-async def _updated_chunks(snapshot: SnapshotFile, update: bolt.Update) -> AsyncIterator[bytes]:
-    """Yield the new database and its hash. The original is verified again, because that hash replaces its own."""
-    original = SnapshotVerifier()
-    digest = hashlib.sha256(update.head)
-    yield update.head
-    async for chunk in snapshot.chunks():
-        start = max(len(update.head) - original.size, 0)
-        end = max(update.end - original.size, 0)
-        original.write(chunk)
-        if kept := chunk[start:end]:
-            digest.update(kept)
-            yield kept
-    original.check(skip_hash=True)
-    _require_size(original.size, update)
-    digest.update(update.tail)
-    yield update.tail + digest.digest()

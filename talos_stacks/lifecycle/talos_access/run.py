@@ -1,14 +1,13 @@
 """Grant and revoke Talos API access in Kubernetes. Every retry starts from the live state."""
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Any, TypeVar
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError
-from talos_stacks.clients.kubernetes.client import unless_not_found
+from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.kubernetes.dependents import find_contained_object
-from talos_stacks.clients.kubernetes.objects import Object
+from talos_stacks.clients.kubernetes.objects import Object, Objects
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
@@ -112,46 +111,41 @@ _HINT = f"see `kubectl describe serviceaccounts.talos.dev -n {NAMESPACE}`, then 
 async def grant(access: TalosAccess, credentials: Credentials, report: Report) -> Drift:
     """Bring all objects up to date, and return what is left for the next update. Raises OperationError."""
 
-    async def attempt(api: Client) -> Drift | Unmet:
-        pending = await _Objects(api, access, report).grant()
+    async def attempt(objects: "_Objects") -> Drift | Unmet:
+        pending = await objects.grant()
         if pending and access.waits:
             return Unmet(_describe(pending), _HINT, "Talos to issue the credentials of talosAccess")
         return pending
 
-    pending = await _run(access, credentials, report, attempt, access.timeout)
+    pending = await _run(access, credentials, report, attempt)
     if pending:
-        report(
-            progress.notice("", f"{_describe(pending)}; run `up` again once all control planes run their new config")
-        )
+        message = f"{_describe(pending)}; run `up` again once all control planes run their new config"
+        report(progress.notice("", message))
     return pending
 
 
 async def revoke(access: TalosAccess, credentials: Credentials, report: Report) -> None:
     """Delete all objects. Raises OperationError."""
-    await _run(access, credentials, report, lambda api: _Objects(api, access, report).revoke(), access.timeout)
+    await _run(access, credentials, report, lambda objects: objects.revoke())
 
 
 async def find_drift(access: TalosAccess, credentials: Credentials) -> Drift | Unknown:
     """Return what `grant` would change."""
-
-    async def read(api: Client) -> Drift:
-        return await _Objects(api, access, _ignore).drift()
-
+    brief = replace(access, timeout=QUICK_PROBE.timeout)
     try:
-        return await _run(access, credentials, _ignore, read, QUICK_PROBE.timeout)
+        return await _run(brief, credentials, lambda _: None, lambda objects: objects.drift())
     except OperationError as error:
         return Unknown.from_error(error)
 
 
 async def _run(
-    access: TalosAccess,
-    credentials: Credentials,
-    report: Report,
-    work: Callable[[Client], Awaitable[T | Unmet]],
-    timeout: float,
+    access: TalosAccess, credentials: Credentials, report: Report, work: Callable[["_Objects"], Awaitable[T | Unmet]]
 ) -> T:
-    async with operation_context(timeout, credentials, report) as (client_pool, wait_options):
-        return await poll_api(client_pool, access.control_planes, access.control_planes[-1], wait_options, work)
+    async def attempt(api: Client) -> T | Unmet:
+        return await work(_Objects(api, access, report))
+
+    async with operation_context(access.timeout, credentials, report) as (client_pool, wait_options):
+        return await poll_api(client_pool, access.control_planes, access.control_planes[-1], wait_options, attempt)
 
 
 class _Objects:
@@ -159,11 +153,12 @@ class _Objects:
 
     def __init__(self, api: Client, access: TalosAccess, report: Report) -> None:
         self._api, self._access, self._report = api, access, report
+        self._live = Objects(api)
         self._unused_roles = [role for role in TALOS_ROLES if role not in access.groups]
 
     async def grant(self) -> Drift:
         """Update the permissions first, so that a group loses its access even if Talos issues no credentials."""
-        namespace = await self._get(NAMESPACE_OBJECT)
+        namespace = await self._live.get(NAMESPACE_OBJECT.path)
         if namespace and not is_managed(namespace):
             raise OperationError(
                 f"the namespace {NAMESPACE} already exists, and whoever can read Secrets in it would get Talos roles;"
@@ -183,7 +178,7 @@ class _Objects:
         for role in TALOS_ROLES:
             await self._delete_role(role)
         await self._delete(config_map(self._access))
-        namespace = await self._get(NAMESPACE_OBJECT)
+        namespace = await self._live.get(NAMESPACE_OBJECT.path)
         if namespace and (inside := await find_contained_object(self._api, namespace)):
             self._report(f"{NAMESPACE_OBJECT} was kept: it contains {inside}")
         else:
@@ -191,10 +186,11 @@ class _Objects:
 
     async def drift(self) -> Drift:
         wanted = (*self._built_in_objects(), *map(service_account, self._access.groups))
-        drift = {str(item): item.difference(await self._get(item)) for item in wanted}
+        drift = {str(item): item.difference(await self._live.get(item.path)) for item in wanted}
         for role in self._unused_roles:  # a restored etcd snapshot can bring these back
             for item in (*permissions(role), service_account(role)):
-                drift[str(item)] = "is obsolete" if (live := await self._get(item)) and is_managed(live) else ""
+                live = await self._live.get(item.path)
+                drift[str(item)] = "is obsolete" if live and is_managed(live) else ""
         return {name: difference for name, difference in drift.items() if difference}
 
     def _built_in_objects(self) -> Iterator[AccessObject]:
@@ -214,11 +210,11 @@ class _Objects:
             return "cannot be created until Talos has added its CustomResourceDefinition"
         if reason := (live.get("status") or {}).get("failureReason"):
             return f"is rejected by Talos: {reason}"
-        return "" if await self._get(role_secret(role)) else "has no Secret yet"
+        return "" if await self._live.get(role_secret(role).path) else "has no Secret yet"
 
     async def _apply(self, item: AccessObject) -> Object:
         """Force the apply, because a manual edit must not keep a group's access."""
-        live = await self._get(item)
+        live = await self._live.get(item.path)
         if live is not None and not item.difference(live):
             return live
         applied = await self._api.apply(item.path, item.manifest, MANAGER, force=True)
@@ -229,13 +225,13 @@ class _Objects:
         for item in reversed(permissions(role)):
             await self._delete(item)
         secret = role_secret(role)
-        if await self._delete(service_account(role)) and (live := await self._get(secret)):
+        if await self._delete(service_account(role)) and (live := await self._live.get(secret.path)):
             with unless_not_found():  # the garbage collector may be faster
                 await self._api.delete(secret.path, live["metadata"]["uid"])
 
     async def _delete(self, item: AccessObject) -> bool:
         """Delete an object if this program created it, and return whether it did."""
-        live = await self._get(item)
+        live = await self._live.get(item.path)
         if live is None or not is_managed(live) or live["metadata"].get("deletionTimestamp"):
             return False
         with unless_not_found():
@@ -243,15 +239,6 @@ class _Objects:
         self._report(f"{item} was deleted")
         return True
 
-    async def _get(self, item: AccessObject) -> Object | None:
-        with unless_not_found():
-            return await self._api.get(item.path)
-        return None
-
 
 def _describe(drift: Drift) -> str:
     return "; ".join(f"{name} {problem}" for name, problem in drift.items())
-
-
-def _ignore(_: str) -> None:
-    """Drop a progress message."""

@@ -6,8 +6,8 @@ from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.drain import blocking_budgets
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.conditions import Unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, warn
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

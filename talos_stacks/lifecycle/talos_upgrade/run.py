@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.models import InstallResult
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.conditions import READY, Unmet, in_maintenance
+from talos_stacks.lifecycle.health.conditions import READY, in_maintenance
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.polling import (
     FAST_BACKOFF,
@@ -28,7 +28,7 @@ from talos_stacks.lifecycle.health.polling import (
 )
 from talos_stacks.lifecycle.health.pulling import explain_failed_pull, registry_hint
 from talos_stacks.lifecycle.health.quorum import is_outage_accepted
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase, marker_in
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
@@ -159,6 +159,10 @@ _BOOT_PARTITION_HINT = (
     " or reinstall the node, which erases its local data (docs/how-to/upgrade.md#if-the-installer-has-no-space)"
 )
 """The size is from ``PartitionSizes`` in Talos's pkg/machinery/imager/quirks/quirks.go."""
+_NOT_STAGED = (
+    "rollout.staged does not apply, because Talos skips a staged upgrade on a node with an UnattendedInstallConfig;"
+    " installing before the reboot"
+)
 _IMAGE_DELETED = "not found in containerd store"
 """Part of the error of an installation whose image is gone. The installer has not started then."""
 
@@ -180,9 +184,8 @@ async def upgrade_node(
     ``in_shared_drain`` runs right before the reboot. After that reboot, it is the caller who uncordons the Node.
     """
     async with operation_context(release.timeout, credentials, report) as (client_pool, wait_options):
-        return await _Upgrade(
-            release, client_pool, wait_options.with_pool(client_pool), in_shared_drain, adopt=adopt
-        ).run()
+        upgrade = _Upgrade(release, client_pool, wait_options.with_pool(client_pool), in_shared_drain, adopt=adopt)
+        return await upgrade.run()
 
 
 class _Upgrade:
@@ -268,13 +271,7 @@ class _Upgrade:
         """Install only after the quorum check and the drain, because any power failure would boot the new version."""
         self._check_path(observed)
         if self._release.staged:
-            self._report(
-                progress.notice(
-                    self._machine,
-                    "rollout.staged does not apply, because Talos skips a staged upgrade on a node"
-                    " with an UnattendedInstallConfig; installing before the reboot",
-                )
-            )
+            self._report(progress.notice(self._machine, _NOT_STAGED))
         client = await self._client()
         await self._pull(client)
         async with self._outage.drained(Disruption.UPGRADE):

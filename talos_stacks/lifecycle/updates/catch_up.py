@@ -16,7 +16,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.address_move.locate import Location, query_location
 from talos_stacks.lifecycle.address_move.spec import MANUAL
 from talos_stacks.lifecycle.health import etcd
-from talos_stacks.lifecycle.health.conditions import Unmet, is_api_server_failing
+from talos_stacks.lifecycle.health.conditions import is_api_server_failing
 from talos_stacks.lifecycle.health.polling import (
     NODE_PROBE,
     QUICK_PROBE,
@@ -25,7 +25,7 @@ from talos_stacks.lifecycle.health.polling import (
     poll_until,
     retry_unknown,
 )
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.annotations import Marker, Phase, marker_in
 from talos_stacks.lifecycle.node.config_markers import MARK, is_on_trial
 from talos_stacks.lifecycle.node.open_records import has_unfinished_step, nodes_by_address

@@ -134,11 +134,8 @@ class NodeComparison:
             return
         if upgrade := self._upgrade:
             is_same_version = upgrade.old.version == upgrade.new.version
-            yield (
-                f"install schematic {upgrade.new.schematic[:8]}"
-                if is_same_version
-                else f"install {upgrade.new.version}"
-            )
+            target = f"schematic {upgrade.new.schematic[:8]}" if is_same_version else upgrade.new.version
+            yield f"install {target}"
         if self._image_changes:
             yield f"change Kubernetes to {self.pending.topology.versions.kubernetes}"
         yield from self._mark_actions

@@ -29,10 +29,6 @@ class ContractChange:
         return self.old < self.new
 
 
-def _unknown_config(_node: Node) -> str:
-    return ""
-
-
 @dataclass(frozen=True)
 class PendingChanges:
     """The moves, upgrades, rotations and contract change that the stack file asks for and the state does not have.
@@ -43,7 +39,7 @@ class PendingChanges:
 
     topology: Topology
     state: DeployedState = field(repr=False)
-    config_of: Callable[[Node], str] = field(default=_unknown_config, repr=False)
+    config_of: Callable[[Node], str] = field(default=lambda _: "", repr=False)
     """Returns a node's desired config, which may have placeholders for secrets, or "" if it is unknown.
 
     Rendering is slow, so only the methods about Kubernetes call this.

@@ -11,7 +11,7 @@ from talos_stacks.clients.kubernetes.volumes import is_below
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import Report, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.workload.presets import LONGHORN, field_of, true_condition
+from talos_stacks.lifecycle.workload.presets import LONGHORN, field_of, ready_condition
 from talos_stacks.lifecycle.workload.spec import Check
 
 
@@ -37,18 +37,14 @@ async def find_last_replicas(client: Client, erased: Collection[str], kept: Coll
         elif (is_usable[disk] or spec["nodeID"] in erased) and not spec.get("failedAt"):
             safe.add(spec["volumeName"])
     lost = at_risk - safe
-    return sorted(
-        _describe(volume)
-        for volume in await list_longhorn_objects(client, "volumes")
-        if volume["metadata"]["name"] in lost
-    )
+    volumes = await list_longhorn_objects(client, "volumes")
+    return sorted(_describe(volume) for volume in volumes if volume["metadata"]["name"] in lost)
 
 
 async def moves_replicas_on_cordon(client: Client) -> bool:
     """Return whether Longhorn rebuilds a Node's last replicas elsewhere during its drain. Raises KubernetesError."""
-    settings = {
-        item["metadata"]["name"]: item.get("value", "") for item in await list_longhorn_objects(client, "settings")
-    }
+    listed = await list_longhorn_objects(client, "settings")
+    settings = {item["metadata"]["name"]: item.get("value", "") for item in listed}
     return str(settings.get("node-drain-policy")).startswith("block-for-eviction")
 
 
@@ -58,9 +54,9 @@ async def _disks(client: Client) -> dict[tuple[str, str], bool]:
     disks = {}
     for node in await list_longhorn_objects(client, "nodes"):
         name = node["metadata"]["name"]
-        is_up = name in ready and true_condition(node, "Ready")
+        is_up = name in ready and ready_condition(node)
         for disk in (field_of(node, "status.diskStatus") or {}).values():
-            disks[name, disk.get("diskUUID")] = bool(is_up and true_condition({"status": disk}, "Ready"))
+            disks[name, disk.get("diskUUID")] = bool(is_up and ready_condition({"status": disk}))
     return disks
 
 

@@ -54,10 +54,10 @@ def field_of(obj: Object, path: str) -> Any:
     return value
 
 
-def true_condition(obj: Object, kind: str) -> Mapping[str, str]:
-    """Return a condition if it is true, and otherwise nothing."""
+def ready_condition(obj: Object) -> Mapping[str, str]:
+    """Return the condition Ready if it is true, and otherwise nothing."""
     conditions = field_of(obj, "status.conditions") or ()
-    return next((item for item in conditions if item.get("type") == kind and item.get("status") == "True"), {})
+    return next((item for item in conditions if item.get("type") == "Ready" and item.get("status") == "True"), {})
 
 
 def _selector(check: Check) -> str:
@@ -233,7 +233,7 @@ def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -
         if pod is None:
             return f"its status is healthy, but pod {name} is not ready"
         if not state.get("ip"):
-            is_proven &= true_condition(cluster, "Ready").get("lastTransitionTime", "") >= _started_at(pod)
+            is_proven &= ready_condition(cluster).get("lastTransitionTime", "") >= _started_at(pod)
         elif state["ip"] != field_of(pod, "status.podIP"):
             return f"its status is older than pod {name}"
     return "" if is_proven else UNPROVEN  # an operator that was down with the pod has not seen it restart
@@ -245,7 +245,7 @@ async def _ready_pods(client: Client, labels: Mapping[str, str]) -> dict[tuple[s
     return {
         (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod
         for pod in listed["items"]
-        if true_condition(pod, "Ready") and not field_of(pod, "metadata.deletionTimestamp")
+        if is_ready(pod) and not field_of(pod, "metadata.deletionTimestamp")
     }
 
 

@@ -136,22 +136,13 @@ class BootStep(Enum):
     REJECT = auto()
 
 
-@dataclass(frozen=True)
-class SilentServer:
-    """The power state, whether the node's ISO is inserted, and whether the user allows a power cycle."""
-
-    is_off: bool
-    has_iso: bool
-    is_confirmed: bool
-
-
-def next_step(server: SilentServer) -> BootStep:
+def next_step(*, is_off: bool, has_iso: bool, is_confirmed: bool) -> BootStep:
     """Return the step. A server that is on may run anything, so only the user can allow cutting its power."""
-    if server.is_off:
+    if is_off:
         return BootStep.BOOT
-    if server.is_confirmed:
+    if is_confirmed:
         return BootStep.POWER_CYCLE
-    return BootStep.WAIT if server.has_iso else BootStep.REJECT
+    return BootStep.WAIT if has_iso else BootStep.REJECT
 
 
 def identifiers(uuid: str | None, serials: Iterable[str | None]) -> set[str]:

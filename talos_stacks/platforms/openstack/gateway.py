@@ -2,7 +2,7 @@
 
 import contextlib
 from collections.abc import Collection, Iterator
-from typing import Self, cast
+from typing import cast
 
 from talos_stacks.clients.openstack import CloudError, FloatingIp
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT, PortForward
@@ -56,7 +56,7 @@ class OpenStackGateway(Gateway):
     closed_message = "closed the port forwards of {stack} that only an update needs"
 
     def __init__(self, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> None:
-        super().__init__(topology, read_state)
+        super().__init__(topology, secret, state, read_state)
         self._restricted_ports = {TALOS_API_PORT, KUBERNETES_API_PORT} - _public_ports(topology)
         self._obsolete = set(as_forwards(obsolete_ports(topology)))
         self._kept: set[PortForward] = set()
@@ -71,11 +71,6 @@ class OpenStackGateway(Gateway):
     def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
         """Return whether the stack has a gateway. Pulumi manages its forwards in no mode."""
         return cast(OpenStackSettings, topology.platform).gateway is not None
-
-    @classmethod
-    def of(cls, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> Self:
-        """Return the gateway, which keeps its token between calls."""
-        return cls(topology, secret, state, read_state)
 
     @classmethod
     async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:

@@ -1,12 +1,11 @@
 """An OpenStack project: what a stack wants there, what it already has, and whether the quota allows the rest."""
 
-import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping
-from functools import cached_property
 from typing import Any
 
 from talos_stacks.clients.openstack import Session, quotas
+from talos_stacks.core.concurrency import Once
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.ingress import security_group_rules
 from talos_stacks.platforms.checks import Access, Checks, problem
@@ -29,6 +28,7 @@ class Project:
         self.session, self.id, self.topology, self.settings = session, project_id, topology, settings
         self._access, self._servers = access, access.deployed("openstack", "Instance")
         self.cilium = access.cilium
+        self.flavors = Once(session.flavors)
         self.nodes = [node for node in topology.nodes if isinstance(node, OpenStackNode)]
         self.new_nodes = [node for node in self.nodes if node.name not in self._servers and not node.adopt]
 
@@ -40,10 +40,6 @@ class Project:
         """Return the flavor of a node's server in the state."""
         return self._servers.get(node.name, {}).get("flavorName")
 
-    async def flavors(self) -> dict[str, Any]:
-        """Return the flavors by name."""
-        return await self._flavors
-
     def new_volumes(self) -> Iterator[tuple[int, BootVolume | DataVolume]]:
         """Yield the volumes that the next update creates or grows, each after its current size."""
         yield from ((0, boot) for node in self.new_nodes if (boot := self.settings.boot_volume_of(node)))
@@ -53,10 +49,6 @@ class Project:
                 current = int(deployed.get(f"{node.name}-{name}", {}).get("size", 0))
                 if not volume.adopt and volume.size > current:
                     yield current, volume
-
-    @cached_property
-    def _flavors(self) -> asyncio.Future[dict[str, Any]]:
-        return asyncio.ensure_future(self.session.flavors())
 
 
 def quota_checks(project: Project) -> Checks:

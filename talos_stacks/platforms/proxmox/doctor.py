@@ -124,12 +124,9 @@ class _Site:
             elif host["status"] == "offline":
                 yield problem(f"host {name} is offline, so it was not checked", "start it, or choose another host")
             elif "maxcpu" not in host or "mem" not in host:
-                is_silent = host["status"] == "unknown"
-                hint = (
-                    "it reports no status, so restart its pvestatd"
-                    if is_silent
-                    else f"grant Sys.Audit on /nodes/{name}"
-                )
+                hint = f"grant Sys.Audit on /nodes/{name}"
+                if host["status"] == "unknown":
+                    hint = "it reports no status, so restart its pvestatd"
                 yield notice(f"not checked: the capacity of {name}", hint)
             else:
                 if large := [node for node in nodes if node.cores > host["maxcpu"]]:

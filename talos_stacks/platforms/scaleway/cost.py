@@ -33,7 +33,9 @@ def parts(topology: Topology) -> Iterator[Part]:
             yield Part(node.name, node.type)
             root = settings.root_volume_of(node)
             yield Part(f"{node.name} root volume", _ROOT_VOLUME_PRODUCTS[root.type], root.size)
-            yield from (_volume(f"{node.name} {name}", volume) for name, volume in _volumes(node))
+            if node.ephemeral:
+                yield _volume(f"{node.name} ephemeral", node.ephemeral)
+            yield from (_volume(f"{node.name} {name}", volume) for name, volume in node.volumes.items())
 
 
 def foundation_parts(foundation: Foundation) -> Iterator[Part]:
@@ -63,12 +65,6 @@ def _boot_images(topology: Topology) -> Iterable[str]:
         name = node.image if zone == settings.zone else f"{node.image} in {zone}"
         distinct[Schematic.of(topology.image_of(node)).id, topology.architecture_of(node), zone] = name
     return distinct.values()
-
-
-def _volumes(node: ScalewayNode) -> Iterator[tuple[str, BlockVolume]]:
-    if node.ephemeral:
-        yield "ephemeral", node.ephemeral
-    yield from node.volumes.items()
 
 
 def _volume(name: str, volume: BlockVolume) -> Part:

@@ -82,13 +82,12 @@ async def check_foundation(foundation: Foundation, access: Access) -> list[Findi
 async def _run(
     place: ScalewaySettings | Foundation, access: Access, needed: set[str], checks: Callable[[Client], Checks]
 ) -> list[Finding]:
-    malformed = [key for key, (pattern, _) in _FORMATS.items() if not re.fullmatch(pattern, access.secrets[key])]
+    malformed: list[Finding] = []
+    for key, (pattern, description) in _FORMATS.items():
+        if not re.fullmatch(pattern, access.secrets[key]):
+            malformed += cannot_connect("scaleway", f"{key} is not {description}", access.secret_hint(key))
     if malformed:
-        return [
-            finding
-            for key in malformed
-            for finding in cannot_connect("scaleway", f"{key} is not {_FORMATS[key][1]}", access.secret_hint(key))
-        ]
+        return malformed
     async with platform_client(ScalewayLogin(access.secrets[_SECRET_KEY])) as client:
         urls = (url.format(zone=place.zone, region=place.region, project=place.project) for url in _LISTS.values())
         errors = dict(zip(_LISTS, await asyncio.gather(*(_failure(client.get(url)) for url in urls)), strict=True))

@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import AsyncIterator, Collection, Iterator
 from http import HTTPStatus
-from typing import Self, cast
+from typing import cast
 
 from talos_stacks.clients import scaleway as api
 from talos_stacks.clients.scaleway import ScalewayError
@@ -25,10 +25,9 @@ class ScalewayGateway(Gateway):
     audience = "THE WHOLE INTERNET"
     closed_message = "the nodes of {stack} were still open to the Internet; closed their ports"
 
-    def __init__(self, topology: Topology, key: str, read_state: StateSource) -> None:
-        super().__init__(topology, read_state)
+    def __init__(self, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> None:
+        super().__init__(topology, secret, state, read_state)
         self._settings = cast(ScalewaySettings, topology.platform)
-        self._key = key
 
     @classmethod
     def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
@@ -36,14 +35,9 @@ class ScalewayGateway(Gateway):
         return topology.platform.port_forward_mode in (*modes, True)
 
     @classmethod
-    def of(cls, topology: Topology, secret: str, state: StateIndex, read_state: StateSource) -> Self:
-        """Return the gateway, which reads the state again when it closes the forwards."""
-        return cls(topology, secret, read_state)
-
-    @classmethod
     async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:
         """Return when each PAT rule was created. Raises PortForwardError."""
-        gateway = cls(topology, secret, lambda: state)
+        gateway = cls(topology, secret, state, lambda: state)
         with gateway.translate_errors():
             async with gateway._connect() as client:
                 rules = await client.ports()
@@ -98,5 +92,5 @@ class ScalewayGateway(Gateway):
 
     @contextlib.asynccontextmanager
     async def _connect(self) -> AsyncIterator[api.Gateway]:
-        async with platform_client(ScalewayLogin(self._key)) as client:
+        async with platform_client(ScalewayLogin(self._secret)) as client:
             yield api.Gateway(client, self._settings.zone, str(self._settings.gateway.address))

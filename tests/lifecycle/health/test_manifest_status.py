@@ -52,7 +52,7 @@ class Node:
 
     async def problems(self, query=unloaded_manifests):
         async with Client(self.machine.address, self.lab.credentials()) as client:
-            return [unmet.seen for unmet in await query(client, None)]
+            return [unmet.seen for unmet in await query(client)]
 
     async def passes_first_gate(self):
         await wait_for_first_manifests([self.machine], (), self.lab.credentials(), WAIT_OPTIONS)

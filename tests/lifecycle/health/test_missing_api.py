@@ -4,8 +4,9 @@ import pytest
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.cluster import explain_missing_api
-from talos_stacks.lifecycle.health.conditions import STATIC_PODS, Condition, Unmet
+from talos_stacks.lifecycle.health.conditions import STATIC_PODS, Condition
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, WaitOptions
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 CONTROL_PLANES = [NodeRef("cp1", "192.0.2.1"), NodeRef("cp2", "192.0.2.2")]

@@ -19,8 +19,9 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
 from talos_stacks.engine.plugin.resources.base import Call
 from talos_stacks.engine.plugin.resources.cluster import BootstrapManifestsResource, ManifestsResource
-from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
+from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBELET, Condition
 from talos_stacks.lifecycle.health.polling import ONE_TRY, Backoff
+from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.manifests.run import (

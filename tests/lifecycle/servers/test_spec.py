@@ -8,7 +8,6 @@ from talos_stacks.platforms.bare_metal.servers import (
     POWER_CYCLE,
     BootIso,
     BootStep,
-    SilentServer,
     check_redfish_extra,
     describe_boot,
     identifiers,
@@ -52,9 +51,11 @@ def test_iso_has_the_vlan_and_the_extensions_of_its_node():
 
 @pytest.mark.parametrize("has_iso", [False, True])
 def test_only_a_confirmed_server_loses_power(has_iso):
-    assert next_step(SilentServer(True, has_iso, is_confirmed=True)) is BootStep.BOOT
-    assert next_step(SilentServer(False, has_iso, is_confirmed=True)) is BootStep.POWER_CYCLE
-    assert next_step(SilentServer(False, has_iso, False)) is (BootStep.WAIT if has_iso else BootStep.REJECT)
+    assert next_step(is_off=True, has_iso=has_iso, is_confirmed=True) is BootStep.BOOT
+    assert next_step(is_off=False, has_iso=has_iso, is_confirmed=True) is BootStep.POWER_CYCLE
+    assert next_step(is_off=False, has_iso=has_iso, is_confirmed=False) is (
+        BootStep.WAIT if has_iso else BootStep.REJECT
+    )
 
 
 def test_confirmation_covers_only_the_named_node(monkeypatch):
