@@ -48,11 +48,9 @@ def validate_stack(
     ``stack`` is the stack's name, which selects its own patches.
     """
     certain, doubtful = _misplaced_in_data(raw_cluster, project)
+    errors: list[Finding] = []
     try:
-        plan, errors = (
-            make_plan(raw_cluster, patches=project / "patches", stack=stack, unknown=unknown),
-            list[Finding](),
-        )
+        plan = make_plan(raw_cluster, patches=project / "patches", stack=stack, unknown=unknown)
     except PlanError as error:
         if error.plan is None:
             return Validation(None, with_misplaced([*certain, *doubtful], error.findings))

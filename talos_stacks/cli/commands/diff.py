@@ -125,8 +125,9 @@ def _compare_folders(options: DiffOptions, old_folder: Path, new_folder: Path) -
             raise CliError(f"neither directory contains a rendering of stack {options.stack}")
     diffs: list[NodeDifference] = []
     secrets: list[SecretDifference] = []
+    missing = RenderedStack("redacted", {})
     for stack in sorted(old.keys() | new.keys()):
-        left, right = old.get(stack, RenderedStack.empty()), new.get(stack, RenderedStack.empty())
+        left, right = old.get(stack, missing), new.get(stack, missing)
         if left.nodes and right.nodes and left.secrets != right.secrets:
             raise CliError(f"{stack}: only one rendering shows secrets; use --show-secrets for both or for neither")
         secrets += diff_secrets(stack, left.kubernetes_secrets, right.kubernetes_secrets, right.bootstrap_objects)

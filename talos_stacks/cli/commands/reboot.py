@@ -75,7 +75,7 @@ def run(options: Options, nodes: Sequence[str], all_nodes: bool) -> int:
     return 0
 
 
-def _select_nodes(context: ClusterContext, requested: list[str], deployed: Collection[str]) -> list[str]:
+def _select_nodes(context: ClusterContext, requested: Sequence[str], deployed: Collection[str]) -> list[str]:
     """Return the requested nodes, or else all but the held ones, in rollout order. Raises CliError."""
     topology = context.topology
     known = list(RolloutOrder.of(topology).positions)

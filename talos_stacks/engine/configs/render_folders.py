@@ -216,11 +216,6 @@ class RenderedStack:
     kubernetes_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
     bootstrap_objects: Sequence[Mapping[str, Any]] = field(default=(), repr=False)
 
-    @classmethod
-    def empty(cls) -> "RenderedStack":
-        """Return the rendering of a stack that does not exist."""
-        return cls("redacted", {})
-
 
 def read(folder: Path) -> dict[str, RenderedStack]:
     """Return the renderings in a directory or its subdirectories, by stack. Raises CliError if there are none."""
@@ -234,7 +229,7 @@ def read(folder: Path) -> dict[str, RenderedStack]:
 
 def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
     try:
-        manifest = json.loads((folder / MANIFEST).read_text(encoding="utf-8"))
+        manifest = _read_json(folder / MANIFEST)
         # Format 1 calls redacted secrets "masked", and always has origins.
         secrets = "shown" if manifest["secrets"] == "shown" else "redacted"
         has_origins = bool(manifest.get("origins", True))
@@ -245,7 +240,7 @@ def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
         file = folder / SECRETS_FILE
         objects = parse_secrets(file.read_text(encoding="utf-8")) if file.exists() else {}
         file = folder / BOOTSTRAP_FILE
-        created = json.loads(file.read_text(encoding="utf-8"))["items"] if file.exists() else ()
+        created = _read_json(file)["items"] if file.exists() else ()
         return str(manifest["stack"]), RenderedStack(secrets, nodes, objects, created)
     except (OSError, ValueError, LookupError, TypeError, RecursionError, ConfigError):
         raise CliError(f"the rendering in {folder} cannot be read; render it again") from None

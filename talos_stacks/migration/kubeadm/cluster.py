@@ -1,6 +1,7 @@
 """Convert cluster-wide settings to stack file keys: versions, endpoint, networks and certificate SANs."""
 
 from ipaddress import ip_address
+from urllib.parse import SplitResult, urlsplit
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import NOTHING
@@ -16,7 +17,7 @@ from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.topology.addresses import is_unassignable
 
 _PORT = str(KUBERNETES_API_PORT)
-_LOCAL = ("127.0.0.1", "localhost")
+LOCAL_NAMES = ("127.0.0.1", "localhost")
 _KUBESPRAY_NAME = "lb-apiserver.kubernetes.local"
 _REGISTRY = "registry.k8s.io"
 _DROPPED_FIELDS = {
@@ -112,6 +113,13 @@ def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
     out.carry(location, text, "endpoint in the stack file")
 
 
+def supported_endpoint(existing: SourceCluster) -> SplitResult | None:
+    """Return the URL that both kubeadm and Talos nodes reach, or None if the cluster has none."""
+    out = ConversionBuilder({})
+    convert_endpoint(existing, out)
+    return urlsplit(str(out.stack["endpoint"])) if "endpoint" in out.stack else None
+
+
 def endpoint_url(existing: SourceCluster) -> str:
     """Return ``controlPlaneEndpoint``, which must be set, as a URL with an explicit port."""
     host, port = _split_endpoint(existing)
@@ -191,10 +199,10 @@ def _convert_cert_sans(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Keep kubeadm's SANs and add KubePrism's. Wildcards go into a patch, because the stack file rejects them."""
     config = existing.configuration
     location = config.location("apiServer", "certSANs")
-    unusable = [name for name in config.cert_sans if name not in _LOCAL and _is_unusable_address(name)]
+    unusable = [name for name in config.cert_sans if name not in LOCAL_NAMES and _is_unusable_address(name)]
     if unusable:
         out.change(location, ", ".join(unusable), "dropped because no node can have such an address")
-    names = dict.fromkeys(name for name in (*_LOCAL, *config.cert_sans) if name not in unusable)
+    names = dict.fromkeys(name for name in (*LOCAL_NAMES, *config.cert_sans) if name not in unusable)
     wildcards = [name for name in names if name.startswith("*.")]
     out.stack.setdefault("apiServer", {})["certSANs"] = [name for name in names if name not in wildcards]
     if wildcards:
@@ -202,7 +210,7 @@ def _convert_cert_sans(existing: SourceCluster, out: ConversionBuilder) -> None:
     if config.cert_sans:
         out.carry(location, ", ".join(config.cert_sans), "apiServer.certSANs in the stack file")
     out.change(
-        location, ", ".join(_LOCAL), "added because each node reaches the API at its local port 7445 (KubePrism)"
+        location, ", ".join(LOCAL_NAMES), "added because each node reaches the API at its local port 7445 (KubePrism)"
     )
 
 

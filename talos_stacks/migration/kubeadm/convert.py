@@ -48,18 +48,8 @@ _POOL = Blank(
     "the ID of the API's pool; without one, delete this key and the `server` of each control plane machine", text='""'
 )
 _KEY_ORDER = (
-    *(
-        "name",
-        "versions",
-        "architecture",
-        "secrets",
-        "imported",
-        "endpoint",
-        "network",
-        "apiServer",
-        "allowSchedulingOnControlPlanes",
-    ),
-    *("platform", "kubeadm", "nodes", "waivers"),
+    *("name", "versions", "architecture", "secrets", "imported", "endpoint", "network", "apiServer"),
+    *("allowSchedulingOnControlPlanes", "platform", "kubeadm", "nodes", "waivers"),
 )
 _SECRETS = Commented(
     {"importFrom": "machineSecrets"}, ("The cluster's PKI. Import it with `talos-stacks kubeadm import`.",)

@@ -126,10 +126,7 @@ def _keys_for_secrets(entries: Sequence[Entry]) -> tuple[Key, ...]:
     matching = [entry for entry in entries if "secrets" in entry.resources]
     if not matching:
         matching = [entry for entry in entries if _WILDCARDS.intersection(entry.resources)][:1]
-    keys: list[Key] = []
-    for entry in matching:
-        keys += entry.keys
-    return tuple(dict.fromkeys(keys))
+    return tuple(dict.fromkeys(key for entry in matching for key in entry.keys))
 
 
 def _describe_problems(entries: Sequence[Entry]) -> list[str]:
@@ -169,10 +166,7 @@ def _format(entries: Sequence[Entry]) -> str:
 
 
 def _rewrite_command(entries: Sequence[Entry]) -> str:
-    names: list[str] = []
-    for entry in entries:
-        names += entry.resources
-    resources = " ".join(dict.fromkeys(names))
+    resources = " ".join(dict.fromkeys(name for entry in entries for name in entry.resources))
     if "*" in resources:
         resources = "$(kubectl api-resources --verbs=list,update -o name)"
     return f"for r in {resources}; do kubectl get $r -A -o json | kubectl replace -f -; done"
@@ -201,18 +195,13 @@ def convert(existing: SourceCluster, argument: Argument, talos: Version, out: Co
         message = f"{join_names(problems)}, which Talos cannot read"
         out.reject(argument.location, argument.value, message, _hint(argument, entries, marked))
         return
-    keys = [key for key in _all_keys(entries) if key.provider != IDENTITY]
+    keys = [key for entry in entries for key in entry.keys if key.provider != IDENTITY]
     if not keys:
         disable(existing, talos, out)
     elif encrypts_in_steps(talos):
         _convert_to_document(entries, keys, argument, out)
     else:
         _convert_to_fields({key.provider for key in keys}, argument, out)
-
-
-def _all_keys(entries: Sequence[Entry]) -> Iterator[Key]:
-    for entry in entries:
-        yield from entry.keys
 
 
 def _hint(argument: Argument, entries: Sequence[Entry], marked: Sequence[Entry]) -> str:
@@ -269,9 +258,4 @@ def _convert_to_fields(providers: Collection[str], argument: Argument, out: Conv
         out.carry(argument.location, argument.value, f"cluster.{setting}, from the stack secret {secret}")
     if "secretbox" not in providers:
         out.patch(OVERLAP, _SECRETBOX_PATH, {"$patch": "delete"}, f"Talos's key is removed because {_REASON}.")
-    _add_waiver(out)
-
-
-def _add_waiver(out: ConversionBuilder) -> None:
-    waiver = {"check": "machine-secrets", "reason": _REASON}
-    out.stack.setdefault("waivers", []).append(waiver)
+    out.stack.setdefault("waivers", []).append({"check": "machine-secrets", "reason": _REASON})

@@ -42,9 +42,7 @@ _HOST_SPECIFIC = frozenset(
     )
 )
 """Fields that depend on the host's operating system. Talos sets its own values."""
-_PROTECTED = frozenset(
-    (*("authentication", "authorization", "port", "protectKernelDefaults", "rotateCertificates", "staticPodPath"),)
-)
+_PROTECTED = ("authentication", "authorization", "port", "protectKernelDefaults", "rotateCertificates", "staticPodPath")
 """Fields that a machine config must not set (ProtectedConfigurationFields in Talos)."""
 _PER_NODE_FLAGS = frozenset(
     (

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from talos_stacks.core import limits
 from talos_stacks.findings import Finding, FindingsError, did_you_mean
-from talos_stacks.machineconfig import final_config as configuration
 from talos_stacks.machineconfig import plan
+from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.migration.kubeadm.objects import Object, read_texts
 from talos_stacks.topology import Topology
 
@@ -73,10 +73,8 @@ def missing_argument_warnings(stack_plan: plan.Plan, folder: Path) -> Iterator[F
         return
     from talos_stacks.migration.kubeadm.preflight import control_plane
 
-    source, final = (
-        topology.kubeadm.configuration,
-        configuration.build_final_config(topology, node, stack_plan.patches[node.name]),
-    )
+    source = topology.kubeadm.configuration
+    final = build_final_config(topology, node, stack_plan.patches[node.name])
     try:
         needed = [*control_plane.required_arguments(_load_cluster(topology, folder, source))]
     except FindingsError:  # already reported by preflight_errors

@@ -96,8 +96,8 @@ def _installer_of_disk_image(resources: Sequence[Attributes]) -> str:
 
 
 TOKENS = {
-    "talos_machine_configuration_apply": tokens.CONFIGURATION_APPLY,
-    "talos_image_factory_schematic": tokens.SCHEMATIC,
+    _APPLY: tokens.CONFIGURATION_APPLY,
+    _SCHEMATIC: tokens.SCHEMATIC,
     openstack.KIND: tokens.OPENSTACK_SERVER,
     "openstack_compute_volume_attach_v2": "openstack:compute/volumeAttach:VolumeAttach",
     "openstack_networking_port_v2": "openstack:networking/port:Port",

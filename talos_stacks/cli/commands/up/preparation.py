@@ -31,8 +31,7 @@ from talos_stacks.topology import Topology
 
 def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:
     """Prepare the stack and return its state. Raises CliError."""
-    target = pulumi_stack(stack)
-    return prepare(stack, target, yes=yes, may_create=may_create)
+    return prepare(stack, pulumi_stack(stack), yes=yes, may_create=may_create)
 
 
 def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: bool = True) -> StateIndex:

@@ -13,17 +13,3 @@ from talos_stacks.migration.kubeadm.preflight.checks import (
 from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.remediations import TOKEN_FILE, read_token, remediation_files
 from talos_stacks.migration.kubeadm.preflight.report import Report
-
-__all__ = [
-    "CHECKS",
-    "LISTS",
-    "TOKEN_FILE",
-    "MigrationTarget",
-    "PreflightCluster",
-    "Report",
-    "offline_findings",
-    "preflight",
-    "read_token",
-    "remediation_files",
-    "repeated_findings",
-]

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
-from urllib.parse import urlsplit
 
 from talos_stacks.clients.kubernetes.config_maps import config_map_names
 from talos_stacks.core.ports import KUBERNETES_API_PORT
@@ -11,8 +10,7 @@ from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.addons import LINK_HINT, KubeVip, find_kube_vip
-from talos_stacks.migration.kubeadm.cluster import convert_endpoint, is_loopback
-from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
+from talos_stacks.migration.kubeadm.cluster import is_loopback, supported_endpoint
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown, warning
@@ -233,9 +231,5 @@ def _requires_control_plane(term: object) -> bool:
 
 
 def _endpoint(cluster: PreflightCluster) -> str:
-    """Return the host and port that both kubeadm and Talos nodes reach."""
-    out = ConversionBuilder({})
-    convert_endpoint(cluster, out)
-    if "endpoint" not in out.stack:
-        return "the new controlPlaneEndpoint"
-    return str(urlsplit(out.stack["endpoint"]).netloc)
+    url = supported_endpoint(cluster)
+    return url.netloc if url else "the new controlPlaneEndpoint"

@@ -124,7 +124,7 @@ class PreflightCluster(SourceCluster):
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
         """The workloads that may also run on Talos nodes. Static pods, and owned Pods and Jobs, are excluded."""
-        static = [*(pod.value for pod in self.other_pods)]
+        static = [pod.value for pod in self.other_pods]
         workloads = []
         for kind, path in _TEMPLATES.items():
             for item in self.all(kind):

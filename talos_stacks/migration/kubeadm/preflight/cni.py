@@ -20,7 +20,7 @@ _CGROUPS = "mount-cgroup"
 _FORBIDDEN = ("SYS_MODULE", "SYS_BOOT")
 """Capabilities that Talos denies to all containers."""
 _UPGRADE_HINT = "upgrade Cilium with the Helm values that --out generates"
-_AGENT = "calico-node"
+_CALICO = "calico-node"
 _PROTOCOL_NUMBERS = {"tcp": "6", "udp": "17", "sctp": "132"}
 _GROUP_HINT = "list a security group that admits this in platform.securityGroups, such as that of the old workers"
 _FIREWALL_HINT = "open it in firewall.workloads"
@@ -70,12 +70,8 @@ def check_cilium_capabilities(cluster: PreflightCluster) -> Iterator[Finding]:
             if denied := [name for name in _FORBIDDEN if name in requested]:
                 location = location_of(agent.source, "containers", str(container.get("name")))
                 message = f"requests {join_names(denied)}, so it cannot start on Talos"
-                yield blocker(
-                    location,
-                    message,
-                    f"{_UPGRADE_HINT}, which request only allowed capabilities",
-                    name_of(agent.source),
-                )
+                hint = f"{_UPGRADE_HINT}, which request only allowed capabilities"
+                yield blocker(location, message, hint, name_of(agent.source))
 
 
 def check_cilium_envoy(cluster: PreflightCluster) -> Iterator[Finding]:
@@ -133,7 +129,7 @@ def _variables(container: Mapping[str, Any]) -> dict[str, str]:
 def check_calico_ports(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find Calico agents whose traffic the stack's firewall or security groups would drop."""
     is_blocked = cluster.plan.opens_only_cilium_ports
-    for agent in cilium_agents(cluster, _AGENT) if is_blocked is not False else ():
+    for agent in cilium_agents(cluster, _CALICO) if is_blocked is not False else ():
         message = "uses BGP, IPIP or VXLAN, but a stack's firewall and security groups open only Cilium's ports"
         hint = "set network.cniPorts in the stack file to Calico's ports: { tcp: [179, 5473], udp: [4789], ipip: true }"
         yield (blocker if is_blocked else warning)(location_of(agent.source), message, hint, name_of(agent.source))
@@ -190,9 +186,8 @@ def _check_service(cluster: PreflightCluster, topology: Topology, service: Objec
             yield unknown(location, message, "correct platform.securityGroups, or waive this if it is open", name)
         else:
             yield blocker(location, f"{start}, which no security group of the Talos workers admits", _GROUP_HINT, name)
-    bypasses_firewall = any(cilium_agents(cluster)) and not any(
-        cilium_agents(cluster, "kube-proxy")
-    )  # Cilium replaces kube-proxy
+    # Without kube-proxy, Cilium serves the NodePorts itself.
+    bypasses_firewall = any(cilium_agents(cluster)) and not any(cilium_agents(cluster, "kube-proxy"))
     if not bypasses_firewall and (closed := _closed_by_firewall(topology, ports)):
         message = f"has the NodePort {_describe(closed)}, which the firewall of the Talos nodes blocks"
         yield blocker(location, message, _FIREWALL_HINT, name)

@@ -11,10 +11,15 @@ from talos_stacks.findings import Finding, Location, Severity, format_path, join
 from talos_stacks.machinery.releases.compatibility import ETCD, etcd_join_error
 from talos_stacks.machinery.releases.talos_features import SAFE_LEARNERS, can_lose_learner_promotion
 from talos_stacks.machinery.releases.versions import Contract, Version, image_version
-from talos_stacks.migration.kubeadm import control_plane, encryption
-from talos_stacks.migration.kubeadm.cluster import api_servers_by_tag, convert_endpoint, endpoint_url
+from talos_stacks.migration.kubeadm import encryption
+from talos_stacks.migration.kubeadm.cluster import LOCAL_NAMES, api_servers_by_tag, convert_endpoint, endpoint_url
 from talos_stacks.migration.kubeadm.configuration import Argument
-from talos_stacks.migration.kubeadm.control_plane import check_etcd_servers, convert_api_server, convert_control_plane
+from talos_stacks.migration.kubeadm.control_plane import (
+    check_etcd_servers,
+    convert_api_server,
+    convert_control_plane,
+    reject_external_etcd,
+)
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import CERTIFICATE, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster
@@ -22,7 +27,6 @@ from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unkn
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 
-_LOCAL = ("127.0.0.1", "localhost")
 _API_SERVER_SAN = "kubernetes.default.svc"
 """A SAN that only API server certificates have."""
 _RENEW_HINT = (
@@ -55,7 +59,7 @@ class _Certificate:
 
     @property
     def missing(self) -> str:
-        return join_names(name for name in _LOCAL if name not in self.names)
+        return join_names(name for name in LOCAL_NAMES if name not in self.names)
 
 
 def check_certificates(cluster: PreflightCluster) -> Iterator[Finding]:
@@ -75,7 +79,7 @@ def _check_cert_sans(cluster: PreflightCluster, unchecked: list[InspectedMachine
     """Fall back on ``certSANs``. kubeadm adds the local names to a certificate only if they are listed there."""
     config = cluster.configuration
     location, owners = config.location("apiServer", "certSANs"), join_names(unchecked) or "the control plane nodes"
-    missing = join_names(name for name in _LOCAL if name not in config.cert_sans)
+    missing = join_names(name for name in LOCAL_NAMES if name not in config.cert_sans)
     if missing:
         return blocker(location, f"lacks {missing}, and so does the certificate of {owners}", _RENEW_HINT)
     message = f"includes 127.0.0.1 and localhost, but the certificate of {owners} may predate them"
@@ -131,7 +135,7 @@ def check_encryption_keys(cluster: PreflightCluster) -> Iterator[Finding]:
 def check_stacked_etcd(cluster: PreflightCluster) -> Iterator[Finding]:
     """Find etcd members that are not at an API server's address, which is the only place where Talos looks."""
     out = ConversionBuilder({})
-    control_plane.reject_external_etcd(cluster, out)
+    reject_external_etcd(cluster, out)
     for argument in cluster.arguments("apiServer").get("etcd-servers", ()):
         check_etcd_servers(argument, out)
     yield from (blocker(finding.location, finding.message, finding.hint) for finding in out.unsupported)
@@ -196,11 +200,8 @@ def check_v2_data(cluster: PreflightCluster) -> Iterator[Finding]:
             *(variable.value for variable in pod.variables if variable.name == "ETCD_ENABLE_V2"),
         ]
         if "true" in enabled:
-            yield blocker(
-                pod.location("--enable-v2"),
-                "etcd's v2 API is enabled, but etcd 3.6 does not have it",
-                "migrate its clients to the v3 API, then disable it",
-            )
+            message = "etcd's v2 API is enabled, but etcd 3.6 does not have it"
+            yield blocker(pod.location("--enable-v2"), message, "migrate its clients to the v3 API, then disable it")
     yield from _check_v2_evidence(cluster)
 
 
@@ -211,21 +212,14 @@ def _check_v2_evidence(cluster: PreflightCluster) -> Iterator[Finding]:
         output = str(evidence.value.get("v2store", "")) if evidence else ""
         if evidence and _CLEAN not in output and _CUSTOM in output:
             hint = "remove it as described in etcd's 3.6 upgrade guide"
-            yield blocker(
-                evidence.location("v2store"),
-                "etcd has custom data in its v2 store, so etcd 3.6 would not start",
-                hint,
-                machine.name,
-            )
+            message = "etcd has custom data in its v2 store, so etcd 3.6 would not start"
+            yield blocker(evidence.location("v2store"), message, hint, machine.name)
         elif _CLEAN not in output:
             unchecked.append(str(machine))
     if unchecked or not cluster.control_planes:
         message = f"etcd's v2 store was not checked on {join_names(unchecked) or 'any control plane node'}"
-        yield unknown(
-            INPUT,
-            message,
-            "pass evidence from those nodes (docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight)",
-        )
+        hint = "pass evidence from those nodes (docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight)"
+        yield unknown(INPUT, message, hint)
 
 
 def _members(cluster: PreflightCluster) -> list[StaticPod]:

@@ -3,11 +3,9 @@
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Any
-from urllib.parse import urlsplit
 
 from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
-from talos_stacks.migration.kubeadm.cluster import convert_endpoint
-from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
+from talos_stacks.migration.kubeadm.cluster import supported_endpoint
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.cni import ENVOY, cilium_agents
 from talos_stacks.migration.kubeadm.preflight.machines import BOOTSTRAP_TYPE, TOKEN_GROUPS
@@ -55,11 +53,9 @@ def health_probe() -> str:
 
 def cilium_values(cluster: PreflightCluster) -> str | None:
     """Return Cilium's Helm values for the migration, or None without Cilium or an endpoint."""
-    out = ConversionBuilder({})
-    convert_endpoint(cluster, out)
-    if not any(cilium_agents(cluster)) or "endpoint" not in out.stack:
+    url = supported_endpoint(cluster)
+    if url is None or not any(cilium_agents(cluster)):
         return None
-    url = urlsplit(out.stack["endpoint"])
     has_envoy = any(cilium_agents(cluster, ENVOY))
     values = {
         "updateStrategy": Commented(
