@@ -18,7 +18,7 @@ from tests.cli.support import ROOT, Run
 from tests.topology.samples import ID, staging
 from tests.topology.stacks import valid
 
-LISTS = sorted((ROOT / "talos_stacks/cli/commands/cost/prices").glob("*.toml"))
+LISTS = sorted((ROOT / "talos_stacks/platforms/prices").glob("*.toml"))
 
 
 def test_bill_lists_parts_and_total_names_unknown_prices(run: Run) -> None:

@@ -29,7 +29,7 @@ def destroying(run, checkout, monkeypatch):
         cluster = {"urn": f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}::copy", "type": tokens.CLUSTER}
         states = [[cluster, *resources], [cluster, *(later or resources)]]
         monkeypatch.setattr(destroy.backend, "decrypted_resources", Mock(side_effect=states))
-        monkeypatch.setattr(destroy.pulumi, "run", pulumi := Mock())
+        monkeypatch.setattr(destroy.updates, "run", pulumi := Mock())
         code, _, err = run("destroy", "--stack", "lab", "--yes")
         return code, " ".join(err.split()), pulumi.call_args_list
 
@@ -102,7 +102,7 @@ def test_node_that_joins_during_the_question_stops_the_command(destroying):
 def test_interruption_starts_no_further_step_and_names_the_same_command(run, checkout, monkeypatch, capsys):
     protected = resource(tokens.SECRETS, "machine-secrets", protect=True)
     monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [protected])
-    monkeypatch.setattr(destroy.pulumi, "run", pulumi := Mock(side_effect=KeyboardInterrupt))
+    monkeypatch.setattr(destroy.updates, "run", pulumi := Mock(side_effect=KeyboardInterrupt))
     with pytest.raises(KeyboardInterrupt):
         run("destroy", "--stack", "lab", "--yes")
     assert [call.args[1] for call in pulumi.call_args_list] == ["state"]

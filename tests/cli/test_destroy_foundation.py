@@ -40,7 +40,7 @@ def destroying(run, checkout, fake_pulumi, monkeypatch):
         addresses = [{"tags": list(tags_for_stack(user))} for user in users]
         answer_with(monkeypatch, lambda _: httpx.Response(200, json={"ips": addresses, "total_count": len(addresses)}))
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: STATE)
-        monkeypatch.setattr(destroy.pulumi, "run", pulumi := Mock())
+        monkeypatch.setattr(destroy.updates, "run", pulumi := Mock())
         code, _, err = run("destroy", "--stack", "shared", "--yes")
         return code, " ".join(err.split()), pulumi.call_args_list
 

@@ -33,10 +33,10 @@ def confirmation(monkeypatch, capsys):
         monkeypatch.setattr(destroy, "deployed_stack", lambda _: stack_file.read(stack, ROOT))
         vm = {"urn": f"::::{tokens.CLUSTER}${tokens.PROXMOX_NODE}${tokens.PROXMOX_VM}::cp-1", "type": tokens.PROXMOX_VM}
         monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: [vm])
-        monkeypatch.setattr(destroy.destroy_checks, "_require_deletable", lambda *_: HostOutage())
-        monkeypatch.setattr(destroy.destroy_checks, "require_own_vms", lambda *_, **__: [])
+        monkeypatch.setattr(destroy.checks, "_require_deletable", lambda *_: HostOutage())
+        monkeypatch.setattr(destroy.checks, "require_own_vms", lambda *_, **__: [])
         deployed = Mock(locations=DEPLOYED, role_of=lambda name: "worker" if name == "w" else "controlplane")
-        monkeypatch.setattr(destroy.state, "from_resources", lambda *_: deployed)
+        monkeypatch.setattr(destroy.stack_state, "from_resources", lambda *_: deployed)
         monkeypatch.setattr(
             kubernetes.Identity, "of", lambda _: Mock(context=lambda: ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
         )

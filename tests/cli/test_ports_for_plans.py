@@ -66,8 +66,8 @@ def cloud(checkout, fake_pulumi, tmp_path, monkeypatch):
 
     monkeypatch.setattr(Launch, "capture", capture)
     monkeypatch.setattr(Launch, "run", lambda launch: capture(launch).returncode)
-    for module in ("deployed.unfinished", "commands.up.planning"):
-        monkeypatch.setattr(f"talos_stacks.cli.{module}.wait_for_unfinished_nodes", look)
+    for module in ("engine.cluster.unfinished", "cli.commands.up.planning"):
+        monkeypatch.setattr(f"talos_stacks.{module}.wait_for_unfinished_nodes", look)
     monkeypatch.setattr(changes.StackState, "decrypt_if_possible", lambda _: True)
     fake_updates(monkeypatch)
     yield cloud

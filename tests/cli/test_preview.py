@@ -94,8 +94,8 @@ def use_fake_pulumi(output: Path, folder: Path, monkeypatch: pytest.MonkeyPatch)
     script = folder / "pulumi"
     script.write_text(f"#!/bin/sh\n{fake_report(folder)}\ncat {output}\n")
     script.chmod(0o755)
-    for module in ("commands.preview.pulumi_preview", "deployed.stack_state"):
-        monkeypatch.setattr(f"talos_stacks.cli.{module}.pulumi_executable", lambda: script)
+    for module in ("cli.commands.preview.changes", "engine.backend"):
+        monkeypatch.setattr(f"talos_stacks.{module}.pulumi_executable", lambda: script)
 
 
 @pytest.fixture

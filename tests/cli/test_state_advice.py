@@ -75,7 +75,7 @@ def test_stack_with_adopted_vms_is_forgotten_and_keeps_its_file(stack, run):
 def test_state_of_a_second_cluster_is_removed_and_the_rebuild_continues(stack, monkeypatch):
     store(stack, WITH_PROTECTED_VM)
     target, running = pulumi_stack(stack), generate_secrets("v1.6")
-    monkeypatch.setattr(rebuild.state, "read", lambda _: Mock(bundle=replace(running, cluster_id="new")))
+    monkeypatch.setattr(rebuild.stack_state, "read", lambda _: Mock(bundle=replace(running, cluster_id="new")))
 
     def prepare_state():
         rebuild._prepare_state(stack, target, rebuild._readable_deployment(stack, target), running, force=False)

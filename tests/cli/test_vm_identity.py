@@ -50,10 +50,8 @@ def commands(run, checkout, stack, monkeypatch):
     monkeypatch.setattr(PulumiStack, "deployment", lambda _: {"resources": commands.resources})
     monkeypatch.setattr(PulumiStack, "import_state", lambda _, deployment: commands.store(deployment))
     monkeypatch.setattr(vms, "require_unlocked", Mock())
-    monkeypatch.setattr(
-        destroy.destroy_checks, "_require_deletable", lambda *_: HostOutage()
-    )  # as if the preview failed
-    monkeypatch.setattr(destroy.pulumi, "run", commands.pulumi)
+    monkeypatch.setattr(destroy.checks, "_require_deletable", lambda *_: HostOutage())  # as if the preview failed
+    monkeypatch.setattr(destroy.updates, "run", commands.pulumi)
     with proxmox_api(stack.site.path, cluster()):
         yield commands
 

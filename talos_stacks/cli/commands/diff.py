@@ -194,13 +194,12 @@ def _compare_nodes(options: DiffOptions) -> Comparison:
     use_routes(prepared.plan.topology)
     nodes = prepared.nodes(options.node)
     options.cleanup.enter_context(reaching_nodes(stack, prepared.plan.topology))
-    credentials = (
-        running_configs.read_talosconfig(options.talosconfig)
-        if deployed is None
-        else accepted_credentials(nodes, deployed)
-    )
-    if deployed is None:
+    if options.talosconfig:
+        credentials = running_configs.read_talosconfig(options.talosconfig)
         warn("secrets are not compared: with --talosconfig, the Pulumi state is not read")
+    else:
+        assert deployed  # noqa: S101 - it is read unless there is a talosconfig
+        credentials = accepted_credentials(nodes, deployed)
     answers = running_configs.fetch_configs(nodes, credentials)
     diffs: list[NodeDifference] = []
     for answer in answers:

@@ -2,6 +2,7 @@
 
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import click
 
@@ -93,15 +94,13 @@ def run(options: Options, watch: bool, interval: float) -> int:
     if not options.talosconfig:
         ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor() as executor:
-        resources = None if options.talosconfig else executor.submit(backend.decrypted_resources, stack)
+        source = options.talosconfig or executor.submit(backend.decrypted_resources, stack).result
         from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state
         from talos_stacks.engine.stack_state import with_program_topology
 
-        if resources is None:
-            return show(options, deployed_stack(options), None, pause)
-        return show(
-            options, with_program_topology(selected_stack(options), lambda _: resources.result()), resources, pause
-        )
+        if isinstance(source, Path):
+            return show(options, deployed_stack(options), source, pause)
+        return show(options, with_program_topology(selected_stack(options), lambda _: source()), source, pause)
 
 
 def _run_all(options: Options, pause: float | None) -> int:

@@ -2,10 +2,10 @@
 
 import asyncio
 import sys
-from collections.abc import Iterator, Mapping
-from concurrent.futures import Future
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.options import Options
@@ -67,12 +67,14 @@ _COLUMNS = (
 _ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was not checked"}
 
 
-def show(options: Options, stack: StackFile, resources: Future[backend.Resources] | None, pause: float | None) -> int:
-    """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig.
+def show(
+    options: Options, stack: StackFile, source: Callable[[], backend.Resources] | Path, pause: float | None
+) -> int:
+    """Print the status and return the exit code. ``source`` returns the decrypted state, or is a talosconfig.
 
     With a ``pause`` in seconds, it repeats until it is interrupted.
     """
-    with load_desired(stack, resources.result if resources else options.talosconfig) as (context, desired):
+    with load_desired(stack, source) as (context, desired):
         return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials, pause))
 
 
